@@ -1,4 +1,4 @@
-"""``python -m cluster`` is ``swoosh``."""
+"""Runs the ``swoosh`` command when the package is started as ``python -m cluster``."""
 
 from cluster.cli import main
 

@@ -24,7 +24,10 @@ UCXL_SCHEME = "ucxl://"
 BUBBLE_SCHEME = "bubble://"
 PRINTABLE_ASCII_CHARS = frozenset(map(chr, range(0x21, 0x7F)))
 COMPONENT_CHARS = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-")
-"""These characters are allowed in the agent, role, project and task of an address. ``any`` is the wildcard."""
+"""Lists the characters that are allowed in the agent, role, project and task of a UCXL address.
+
+The component ``any`` is the wildcard.
+"""
 _PATH_CHARS = COMPONENT_CHARS | frozenset("/.")
 
 
@@ -52,10 +55,10 @@ class Address(NamedTuple):
 
 
 def check(text: str, what: str, grammar: AddressGrammar = AddressGrammar.LENIENT) -> None:
-    """Check that the text is a valid address.
+    """Check that ``text`` is a valid UCXL or BUBBLE address in the given ``grammar``.
 
     Raises:
-        Malformed: it is not. The message names ``what`` and the invalid part.
+        Malformed: the address is invalid. The message names the field ``what`` and the invalid part.
     """
     if not 0 < len(text) <= limits.ADDRESS_CHARS_MAX or not PRINTABLE_ASCII_CHARS.issuperset(text):
         raise Malformed(f"{what}: expected 1 to {limits.ADDRESS_CHARS_MAX} printable ASCII characters without spaces")

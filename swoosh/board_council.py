@@ -1,8 +1,8 @@
-"""Describes a council that works on the board, and says what it allows for each task.
+"""Describes a council that works on the task board, and answers which members may claim, plan or review each task.
 
-A ``BoardCouncil`` is derived from a project's state and the time, and is not stored (council_description.py).
-Guards decide with it, and nodes send it with the board. So schedulers, drivers and views come to the same conclusions
-as the guards.
+A ``BoardCouncil`` is derived from a project's state and the time, and is not stored (council_description.py). Guards
+base their decisions on a ``BoardCouncil``, and nodes send it to clients with the board. So schedulers, drivers and
+views come to the same conclusions as the guards.
 """
 
 from __future__ import annotations
@@ -28,48 +28,56 @@ from swoosh.state import (
     Trial,
 )
 
-ROLE_PREFIX = "role:"
+ROLE_LABEL_PREFIX = "role:"
 
 
-def role_label(role: str) -> str:
-    """Return the label that gives a task to a role."""
-    return ROLE_PREFIX + role
+def build_role_label(role: str) -> str:
+    """Return the task label that assigns a task to the council role ``role``."""
+    return ROLE_LABEL_PREFIX + role
 
 
-def roles_of_task(task: BoardTask) -> tuple[str, ...]:
-    """Return the roles that the task's labels name. Without one, any member may take it; with several, none."""
-    roles = (label.removeprefix(ROLE_PREFIX) for label in task.labels or () if label.startswith(ROLE_PREFIX))
+def list_task_roles(task: BoardTask) -> tuple[str, ...]:
+    """Return the council roles that the task's labels name.
+
+    If the labels name no role, any council member may take the task. If they name several roles, no member may take it.
+    """
+    roles = (
+        label.removeprefix(ROLE_LABEL_PREFIX) for label in task.labels or () if label.startswith(ROLE_LABEL_PREFIX)
+    )
     return tuple(dict.fromkeys(roles))
 
 
-def is_planning(task: BoardTask) -> bool:
-    """Say whether the task is a goal that has submitted no commit. Such a task is outside of all plans."""
+def is_goal_being_planned(task: BoardTask) -> bool:
+    """Return whether ``task`` is a goal that has not submitted a commit. Such a goal is part of no council plan."""
     return bool(task.goal) and not (task.commit and task.state in ("DONE", "ACCEPTED"))
 
 
-def is_running(task: BoardTask) -> bool:
-    """Say whether an agent works on the task, and does not wait for a person's answer."""
+def is_task_running(task: BoardTask) -> bool:
+    """Return whether an agent has claimed the task and is not waiting for a person's answer."""
     return task.state == "CLAIMED" and task.open_request is None
 
 
-class Attendance(StrEnum):
-    """Says whether the agent in a seat can work."""
+class SeatAttendance(StrEnum):
+    """Says whether the agent in a council seat is present and can work."""
 
     OPEN = "open"
-    """Nobody has claimed the role."""
+    """No agent has claimed the seat's role."""
     ABSENT = "absent"
-    """Its agent has not reported in time, or its key was revoked. Another agent may claim the seat."""
+    """The seat's agent has not reported in time, or its key was revoked. Another agent may claim the seat."""
     UNAVAILABLE = "unavailable"
-    """Its agent reports, but takes no work now, for example because of a usage limit."""
+    """The seat's agent still reports, but takes no work now, for example because of a usage limit."""
     AVAILABLE = "available"
 
 
-class Seat(msgspec.Struct, frozen=True):
-    """Describes one role of a council, and who has it. An agent ``is_certified`` once an election has seated it."""
+class CouncilSeat(msgspec.Struct, frozen=True):
+    """Describes one role of a council, and the agent that holds the role.
+
+    ``is_certified`` is true once an election has confirmed that agent.
+    """
 
     role: str
     is_required: bool
-    attendance: Attendance = Attendance.OPEN
+    attendance: SeatAttendance = SeatAttendance.OPEN
     agent: str = ""
     principal: str = ""
     is_certified: bool = False
@@ -77,53 +85,60 @@ class Seat(msgspec.Struct, frozen=True):
 
 
 class Opening(msgspec.Struct, frozen=True):
-    """Names the window for a step, and says when that opens: 0 means now, and None that waiting does not help."""
+    """Names the time window that a council's step must use, and says when the window opens.
+
+    ``opens_in_ms`` is 0 if the window is open now, and None if waiting will not open it.
+    """
 
     window_id: str
     opens_in_ms: int | None
 
     @property
     def is_open(self) -> bool:
-        """Whether the step may be taken now."""
+        """Return whether the time window is open now."""
         return self.opens_in_ms == 0
 
 
-class Obstacle(Enum):
-    """Says why an open task cannot be claimed in a council. The first that applies counts."""
+class ClaimObstacle(Enum):
+    """Names a reason why no council member can claim an open task.
+
+    If several reasons apply, the first in this order is reported.
+    """
 
     ROLE = auto()
-    """No member has its role."""
+    """No council member has the role that the task requires."""
     RECOVERY = auto()
     PLAN = auto()
-    """It is in no locked plan."""
+    """The task is not part of a locked plan."""
     REJECTED = auto()
-    """It was rejected in this cycle, and joins the next plan."""
+    """The task was rejected in the current cycle, and must wait for the next plan."""
     PHASE = auto()
-    """The cycle has left WORK."""
+    """The council's cycle is no longer in the phase WORK."""
     PINS = auto()
     WINDOW = auto()
 
 
 class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
-    """Describes a council on the board at the time ``now_ms``.
+    """Describes a council that works on the task board, at the time ``now_ms``.
 
     Attributes:
-        phase: the phase of the region ``execution``.
-        pending: while there is no plan, the accepted tasks that the next cycle submits.
-        deadline_ms: when that phase may end although work is left. It is 0 without a plan.
-        is_formed: whether the nodes elect the council, and not electors of its own.
-        has_pins: whether content, members and environment are those on which the plan was locked.
-        has_new_members: whether an election has seated other members since the plan was locked.
-        openings: the window of each time class. ``next_window`` is the one in which the cycle can end.
-        revoked: the revoked identities whose approvals are still stored with a submission.
-        removed: the roles that people have taken from agents, each with the principal that may not claim it again.
+        phase: is the phase of the region ``execution``.
+        pending: lists, while there is no plan, the accepted tasks that the next cycle will submit.
+        deadline_ms: is the time from which ``phase`` may end although work is left. It is 0 without a plan.
+        is_formed: says whether the nodes elect the council, as opposed to the council's own electors.
+        has_pins: says whether the content, members and environment are still those on which the plan was locked.
+        has_new_members: says whether an election has seated other members since the plan was locked.
+        openings: maps each time class to its window. ``next_window`` is the window in which the cycle can end.
+        revoked: lists the revoked identities whose approvals are still stored with a submission.
+        removed: lists the roles that people have taken from agents, each with the principal that may not claim the role
+            again.
     """
 
     now_ms: int
     phase: str
     cycle: int
     brief_owner: str
-    seats: tuple[Seat, ...]
+    seats: tuple[CouncilSeat, ...]
     plan: BoardPlan | None = None
     pending: tuple[str, ...] = ()
     deadline_ms: int = 0
@@ -153,117 +168,150 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
     # --- members ------------------------------------------------------------------------------------------------------
 
     @property
-    def members(self) -> list[Seat]:
-        """The seats whose agents an election has certified."""
+    def members(self) -> list[CouncilSeat]:
+        """Return the council seats whose agents an election has certified."""
         return [seat for seat in self.seats if seat.is_certified]
 
-    def seat_of(self, principal: str) -> Seat | None:
-        """Return the seat of a member, or None for anybody else."""
+    def find_member_seat(self, principal: str) -> CouncilSeat | None:
+        """Return the council seat of ``principal``, or None if that principal is not a certified member."""
         return next((seat for seat in self.members if seat.principal == principal), None)
 
-    def roles_for(self, task: BoardTask) -> tuple[str, ...]:
-        """Return the roles that a member needs for the task. A goal is for the brief's owner."""
-        return (self.brief_owner,) if task.goal else roles_of_task(task)
+    def list_required_roles(self, task: BoardTask) -> tuple[str, ...]:
+        """Return the council roles that a member needs in order to claim ``task``.
 
-    def list_workers(self, task: BoardTask) -> list[Seat]:
-        """Return the members whose role lets them claim the task."""
-        roles = self.roles_for(task)
+        A goal requires the role that owns the Design Brief.
+        """
+        return (self.brief_owner,) if task.goal else list_task_roles(task)
+
+    def list_eligible_workers(self, task: BoardTask) -> list[CouncilSeat]:
+        """Return the council members whose role lets them claim ``task``."""
+        roles = self.list_required_roles(task)
         return [seat for seat in self.members if all(role == seat.role for role in roles)]
 
-    def list_reviewers(self, task: BoardTask) -> list[Seat]:
-        """Return the members who may still judge the task's submission."""
+    def list_remaining_reviewers(self, task: BoardTask) -> list[CouncilSeat]:
+        """Return the council members who may still review the task's submission, because they have neither written
+        nor judged it.
+        """
         others = (seat for seat in self.members if not task.is_written_by(seat.principal))
         return [seat for seat in others if seat.principal not in task.verdicts]
 
     def has_passed_trial(self, rules: TaskRules) -> bool:
-        """Say whether the board's present setup has passed a trial run."""
+        """Return whether the last trial run of the project's environment has passed, and used the setup command
+        that ``rules`` names now.
+        """
         return self.trial is not None and self.trial.passed and self.trial.setup == (rules.setup or "")
 
     def has_failed_trial(self, rules: TaskRules) -> bool:
-        """Say whether the board's present setup has failed its last trial run."""
+        """Return whether the last trial run of the project's environment has failed, and used the setup command
+        that ``rules`` names now.
+        """
         return self.trial is not None and not self.trial.passed and self.trial.setup == (rules.setup or "")
 
-    def needs_person(self, rules: TaskRules) -> bool:
-        """Say whether no plan is locked until a person releases the quarantine, fixes the setup, or starts an agent."""
-        has_open_role = any(seat.is_required and seat.attendance is Attendance.OPEN for seat in self.seats)
+    def is_waiting_for_person(self, rules: TaskRules) -> bool:
+        """Return whether the council cannot lock a plan until a person acts.
+
+        That is so if the project is quarantined, a required role has no agent, or there is no plan and the setup
+        command has failed its trial run.
+        """
+        has_open_role = any(seat.is_required and seat.attendance is SeatAttendance.OPEN for seat in self.seats)
         return self.is_quarantined or has_open_role or (self.plan is None and self.has_failed_trial(rules))
 
     # --- claims -------------------------------------------------------------------------------------------------------
 
-    def can_plan(self, task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
-        """Say whether a plan may name the task: it is running or submitted, or a member could begin it."""
-        if is_planning(task):
+    def can_include_in_plan(self, task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
+        """Return whether a council's plan may include ``task``.
+
+        It may if the task is claimed or submitted, or if it is open and a member could begin it. A goal that is still
+        being planned is never included.
+        """
+        if is_goal_being_planned(task):
             return False
         if task.state == "OPEN":
-            return not task.list_blocking_dependencies(tasks) and bool(self.list_workers(task))
+            return not task.list_blocking_dependencies(tasks) and bool(self.list_eligible_workers(task))
         return task.state in ("CLAIMED", "DONE")
 
-    def find_obstacle(self, name: str, task: BoardTask) -> Obstacle | None:
-        """Return what keeps every member from claiming the task now, or None if a member with its role may."""
-        if not self.list_workers(task):
-            return Obstacle.ROLE
+    def find_claim_obstacle(self, name: str, task: BoardTask) -> ClaimObstacle | None:
+        """Return the reason why no council member can claim ``task`` now, or None if a member with the required
+        role can claim it.
+        """
+        if not self.list_eligible_workers(task):
+            return ClaimObstacle.ROLE
         if self.is_recovering:
-            return Obstacle.RECOVERY
+            return ClaimObstacle.RECOVERY
         if task.goal:
             return None
         if self.plan is None or name not in self.plan.tasks:
-            return Obstacle.PLAN
+            return ClaimObstacle.PLAN
         last = task.past_verdicts[-1] if task.past_verdicts else None
         if last is not None and (last.verdict, last.cycle) == ("reject", self.cycle):
-            return Obstacle.REJECTED
+            return ClaimObstacle.REJECTED
         if self.phase != "WORK":
-            return Obstacle.PHASE
+            return ClaimObstacle.PHASE
         if not self.has_pins:
-            return Obstacle.PINS
-        return None if self.openings["work"].is_open else Obstacle.WINDOW
+            return ClaimObstacle.PINS
+        return None if self.openings["work"].is_open else ClaimObstacle.WINDOW
 
     def is_sure_to_be_claimed(self, name: str, task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
-        """Say whether an available member will take the open task in this cycle.
+        """Return whether an available council member is certain to claim the open ``task`` in the current cycle.
 
-        Schedulers may put off a task that has waited or conflicted, and keep one that was begun for its author.
+        The result is False for a task that has waited or had conflicts, because schedulers may postpone such a task.
+        Schedulers may also reserve a task that was already begun for its earlier author.
         """
         if task.state != "OPEN" or task.wait or task.conflicts or task.list_blocking_dependencies(tasks):
             return False
-        if self.find_obstacle(name, task) not in (None, Obstacle.WINDOW):
+        if self.find_claim_obstacle(name, task) not in (None, ClaimObstacle.WINDOW):
             return False
         return self.has_available_worker(task)
 
     def has_available_worker(self, task: BoardTask) -> bool:
-        """Say whether a member who should take the task can work now."""
-        return any(seat.attendance is Attendance.AVAILABLE for seat in self.list_preferred_workers(task))
+        """Return whether at least one of the council members who are preferred for ``task`` can work now."""
+        return any(seat.attendance is SeatAttendance.AVAILABLE for seat in self.list_preferred_workers(task))
 
-    def list_preferred_workers(self, task: BoardTask) -> list[Seat]:
-        """Return the members who should take the task: those with its role and labels, and its authors if any of them
-        is available. Every further author is one reviewer fewer."""
-        wanted = [label for label in task.labels or () if not label.startswith(ROLE_PREFIX)]
-        able = [seat for seat in self.list_workers(task) if all(label in seat.labels for label in wanted)]
+    def list_preferred_workers(self, task: BoardTask) -> list[CouncilSeat]:
+        """Return the council members who should take ``task``: those who have its role and all its labels.
+
+        If one of these members has already worked on the task and is available, return only the task's earlier authors.
+        Authors may not review the task, so each further author would leave one reviewer fewer.
+        """
+        wanted = [label for label in task.labels or () if not label.startswith(ROLE_LABEL_PREFIX)]
+        able = [seat for seat in self.list_eligible_workers(task) if all(label in seat.labels for label in wanted)]
         authors = [seat for seat in able if task.is_written_by(seat.principal)]
-        return authors if any(seat.attendance is Attendance.AVAILABLE for seat in authors) else able
+        return authors if any(seat.attendance is SeatAttendance.AVAILABLE for seat in authors) else able
 
     # --- reviews ------------------------------------------------------------------------------------------------------
 
     def count_missing_approvals(self, task: BoardTask, rules: TaskRules) -> int:
-        """Return how many more agents must approve the submission. An operator's approval leaves none."""
+        """Return how many more agents must approve the task's submission. Return 0 if an operator has approved it."""
         valid = [verdict for by, verdict in task.verdicts.items() if by not in self.revoked]
         return 0 if any(verdict.by_operator for verdict in valid) else max(0, rules.approvals - len(valid))
 
-    def is_approved(self, task: BoardTask, rules: TaskRules) -> bool:
-        """Say whether the task's submission has the approvals that it needs, and so waits for REVERB."""
-        if task.state != "DONE" or is_planning(task) or self.count_missing_approvals(task, rules):
+    def is_submission_approved(self, task: BoardTask, rules: TaskRules) -> bool:
+        """Return whether the task's submission has all the approvals that it needs, so that it only waits for the
+        council's phase REVERB.
+        """
+        if task.state != "DONE" or is_goal_being_planned(task) or self.count_missing_approvals(task, rules):
             return False
         return not task.holds or any(each.by_operator for by, each in task.verdicts.items() if by not in self.revoked)
 
     def lacks_reviewers(self, task: BoardTask, rules: TaskRules) -> bool:
-        """Say whether the council has too few other members to approve the submission, so that a person must."""
-        return self.is_elected and len(self.list_reviewers(task)) < self.count_missing_approvals(task, rules)
+        """Return whether the council has too few possible reviewers left to approve the task's submission, so that
+        a person must approve it.
+        """
+        return self.is_elected and len(self.list_remaining_reviewers(task)) < self.count_missing_approvals(task, rules)
 
     def has_available_reviewers(self, task: BoardTask, rules: TaskRules) -> bool:
-        """Say whether the submission lacks approvals, and enough members are available to give them."""
-        available = sum(seat.attendance is Attendance.AVAILABLE for seat in self.list_reviewers(task))
+        """Return whether the task's submission still lacks approvals, and enough council members are available to
+        give them.
+        """
+        available = sum(seat.attendance is SeatAttendance.AVAILABLE for seat in self.list_remaining_reviewers(task))
         return task.state == "DONE" and 0 < self.count_missing_approvals(task, rules) <= available
 
     def is_sure_to_be_reviewed(self, task: BoardTask, rules: TaskRules) -> bool:
-        """Say whether members will decide the submission. Reviewers may give up once a review has had no verdict."""
+        """Return whether council members are certain to approve or reject the task's submission.
+
+        The result is False once a review of the submission has ended without a verdict, because reviewers may then give
+        up.
+        """
         if task.holds or task.awaited_push or budgets.task_spent(rules, task):
             return False
         reviews = (
@@ -276,49 +324,63 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_past_deadline(self) -> bool:
-        """Whether the phase may end although work is left."""
+        """Return whether the deadline of the council's current phase has passed, so that the phase may end although
+        work is left.
+        """
         return self.now_ms >= self.deadline_ms
 
-    def list_planned(self, tasks: Mapping[str, BoardTask]) -> list[tuple[str, BoardTask]]:
-        """Return the tasks of the locked plan with their ids."""
+    def list_planned_tasks(self, tasks: Mapping[str, BoardTask]) -> list[tuple[str, BoardTask]]:
+        """Return the id and the task for each task in the council's locked plan, or an empty list if there is no
+        plan.
+        """
         return [(name, tasks[name]) for name in self.plan.tasks] if self.plan else []
 
-    def list_merging(self, tasks: Mapping[str, BoardTask]) -> list[str]:
-        """Return the accepted tasks that a merger has yet to merge, deliver, delay or send back."""
-        return [name for name in (self.plan.accepted if self.plan else ()) if _is_merging(tasks[name])]
+    def list_tasks_awaiting_merger(self, tasks: Mapping[str, BoardTask]) -> list[str]:
+        """Return the ids of the plan's accepted tasks that a merger has not yet merged, put in a pull request,
+        delayed or sent back.
+        """
+        return [name for name in (self.plan.accepted if self.plan else ()) if _is_awaiting_merger(tasks[name])]
 
-    def list_unsubmitted(self, tasks: Mapping[str, BoardTask]) -> list[DeliveredWork]:
-        """Return the accepted work that has been merged or delivered, and that no submission names yet."""
-        named = _list_unnamed(self.plan) if self.plan else self.pending
-        return [_describe_delivery(name, tasks[name]) for name in named if _has_arrived(tasks[name])]
+    def list_unsubmitted_work(self, tasks: Mapping[str, BoardTask]) -> list[DeliveredWork]:
+        """Return the accepted work that has been merged or put in a pull request, but that the council has not yet
+        included in a submission of its cycle.
+        """
+        named = _list_unsubmitted_task_ids(self.plan) if self.plan else self.pending
+        return [_build_delivered_work(name, tasks[name]) for name in named if _is_merged_or_delivered(tasks[name])]
 
 
-def _is_merging(task: BoardTask) -> bool:
-    return task.state == "ACCEPTED" and not (_has_arrived(task) or task.delay or task.awaited_push)
+def _is_awaiting_merger(task: BoardTask) -> bool:
+    return task.state == "ACCEPTED" and not (_is_merged_or_delivered(task) or task.delay or task.awaited_push)
 
 
-def _has_arrived(task: BoardTask) -> bool:
-    """Say whether accepted work is merged, is in a pull request, or has no commit that could be."""
+def _is_merged_or_delivered(task: BoardTask) -> bool:
+    """Return whether an accepted task needs nothing more from a merger: it is merged, is in a pull request, or has
+    no commit to merge.
+    """
     return task.state == "MERGED" or (task.state == "ACCEPTED" and (task.is_finished or task.is_delivered))
 
 
-def _list_unnamed(plan: BoardPlan) -> list[str]:
-    """Return the accepted tasks that no submission of the cycle names."""
+def _list_unsubmitted_task_ids(plan: BoardPlan) -> list[str]:
+    """Return the ids of the plan's accepted tasks that the council has not yet included in a submission of its
+    cycle.
+    """
     submitted = {each.task for each in plan.delivered}
     return [name for name in plan.accepted if name not in submitted]
 
 
-def _describe_delivery(name: str, task: BoardTask) -> DeliveredWork:
+def _build_delivered_work(name: str, task: BoardTask) -> DeliveredWork:
     pull = task.pull_request
     return DeliveredWork(name, task.commit, task.merged, pull.url if pull and pull.commit == task.commit else "")
 
 
-def end_cycle(regions: ProjectRegions, outcome: CycleOutcome, now_ms: int) -> CouncilResultsRegion:
-    """Return the results after the cycle of a council on the board has ended."""
+def record_cycle_result(regions: ProjectRegions, outcome: CycleOutcome, now_ms: int) -> CouncilResultsRegion:
+    """Return the project's results region with a result added for the cycle that a council on the task board has
+    just ended with ``outcome``.
+    """
     plan, tasks = regions.execution.plan, regions.tasks.entries
     assert plan is not None, "only a cycle with a plan can end"
     assert plan.board, "only a plan on the board has such a result"
-    pending = [name for name in _list_unnamed(plan.board) if tasks[name].state in ("ACCEPTED", "MERGED")]
+    pending = [name for name in _list_unsubmitted_task_ids(plan.board) if tasks[name].state in ("ACCEPTED", "MERGED")]
     result = CycleResult(
         cycle=regions.cycle,
         plan_hash=plan.plan_hash,

@@ -26,7 +26,10 @@ def add_usage(one: Usage, other: Usage) -> Usage:
 
 
 def larger(one: Usage, other: Usage) -> Usage:
-    """Return the maximum of each field. Given two reports about one attempt, the result is that attempt's usage."""
+    """Return a usage with the maximum of each field of ``one`` and ``other``.
+
+    For two reports about the same attempt, the result is that attempt's usage so far.
+    """
     return _combine_usage(one, other, max)
 
 
@@ -47,7 +50,7 @@ def total_of(attempt: Attempt) -> UsageTotal:
 
 
 def summed(totals: Iterable[UsageTotal]) -> UsageTotal:
-    """Add up usage totals. Their counts may be negative, to correct an earlier total."""
+    """Add up usage totals. A total may have negative counts, in order to correct an earlier total."""
     result = UsageTotal()
     for each in totals:
         result = UsageTotal(
@@ -79,7 +82,9 @@ def get_day_usage(usage: ProjectUsage | UnsetType, ms: int) -> UsageTotal:
 
 
 def with_use(usage: ProjectUsage | UnsetType, more: UsageTotal, ms: int) -> ProjectUsage:
-    """Return the project's usage with ``more`` added to its total and to the day of the time ``ms``."""
+    """Return a copy of the project's ``usage`` in which ``more`` is added both to the overall total and to the
+    total of the day that contains the time ``ms``.
+    """
     days = {**(usage.days if usage else {}), format_utc_day(ms): summed([get_day_usage(usage, ms), more])}
     kept = dict(sorted(days.items())[-limits.DAYS_KEPT :])
     return ProjectUsage(summed([usage.total, more] if usage else [more]), kept)
@@ -89,7 +94,9 @@ def with_use(usage: ProjectUsage | UnsetType, more: UsageTotal, ms: int) -> Proj
 
 
 def get_usage_against_budget(task: BoardTask) -> Usage:
-    """Return the usage that counts against the task's budget: everything since a person last gave it a new budget."""
+    """Return the usage that counts against the task's budget, which is everything that the task has used since a
+    person last gave it a new budget.
+    """
     return growth(task.budget_start or Usage(), task.used.usage if task.used else Usage())
 
 
@@ -106,7 +113,9 @@ def describe_spent_day_budget(rules: TaskRules, usage: ProjectUsage | UnsetType,
 
 
 def describe_spent_run_budget(budget: Budget, usage: Usage) -> str | None:
-    """Return a message saying that the agents of one process have used up their budget, or None if they have not."""
+    """Return a message saying that the agents of one run of SWOOSH have used up ``budget``, or None if their
+    ``usage`` is still within it.
+    """
     spent = _describe_spent_budget(budget, usage)
     return spent and f"in this run the agents have used {spent}"
 

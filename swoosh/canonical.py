@@ -1,12 +1,12 @@
-"""The canonical encoder: a value has the same bytes on every node and in every version.
+"""Encodes and parses canonical JSON, in which a value has the same bytes on every node and in every version.
 
-The form is RFC 8785 (JSON Canonicalization Scheme) on a domain without floats: objects with printable ASCII keys,
-arrays, NFC text without lone surrogates, integers within ±(2^53−1), booleans, null. On that domain "keys sorted, no
-white space, minimal escapes" *is* RFC 8785, which is what the sorted JSON encoder of msgspec writes; a test compares
-the two encoders byte for byte.
+The form is RFC 8785 (JSON Canonicalization Scheme), restricted to a domain without floats: objects with printable ASCII
+keys, arrays, NFC text without lone surrogates, integers within ±(2^53−1), booleans and null. On that domain, sorted
+keys, no white space and minimal escapes are exactly RFC 8785, and msgspec's sorted JSON encoder writes just that. A
+test compares it with an RFC 8785 encoder byte for byte.
 
 This module must never normalise. ``parse`` refuses input outside the domain, because a signature covers the exact bytes
-the caller sent, and two readers that normalise differently would verify different bytes.
+that the caller sent, and two readers that normalise differently would verify different bytes.
 """
 
 from __future__ import annotations
@@ -29,8 +29,9 @@ _decode = msgspec.json.Decoder().decode
 
 
 def encode(value: Any) -> bytes:
-    """Encode builtins or frozen Structs as canonical JSON. The value must already be inside the domain (see
-    ``check``).
+    """Encode builtins or frozen Structs as canonical JSON.
+
+    ``value`` is not validated, so it must contain only data that ``check`` accepts.
     """
     return _encoder.encode(value)
 
@@ -43,12 +44,12 @@ def build_encoder(hook: Callable[[Any], Any]) -> Callable[[Any], bytes]:
 
 
 def parse(data: bytes, what: str = "body") -> Any:
-    """Strict JSON into builtins.
+    """Parse JSON strictly into builtins, accepting only values that canonical JSON allows.
 
     Raises:
-        Malformed: not UTF-8, not JSON, duplicate keys, floats, NaN, integers beyond ±(2^53−1), text that is not NFC,
-            lone surrogates, keys that are not printable ASCII, deeper than ``limits.DEPTH_MAX`` or more members than
-            ``limits.MEMBERS_MAX``. The reason names the place.
+        Malformed: the data is not UTF-8 or not JSON. Or it has duplicate keys, floats, NaN, integers beyond ±(2^53−1),
+            text that is not NFC, lone surrogates, or keys that are not printable ASCII. Or it is deeper than
+            ``limits.DEPTH_MAX``, or has more members than ``limits.MEMBERS_MAX``. The reason names the place.
     """
     value = _parse_compact_json(data)
     return _parse_strictly(data, what) if value is None else value
@@ -78,10 +79,12 @@ def _parse_strictly(data: bytes, what: str) -> Any:
 
 
 def _parse_compact_json(data: bytes) -> Any:
-    """Parse JSON text that has no optional white space and is inside the domain. Return None for any other text.
+    """Parse JSON text that has no optional white space and only values that canonical JSON allows.
 
-    Most clients send such text, and this takes half the time of the strict parser. A duplicate field is detected by
-    length: the encoded value is then shorter than the text that was sent.
+    Return None for any other text.
+
+    This is a fast path: most clients send such text, and it takes half the time of the strict parser. A duplicate field
+    is detected by encoding the value again, which then gives shorter text than was sent.
     """
     try:
         value = _decode(data)
@@ -94,10 +97,13 @@ def _parse_compact_json(data: bytes) -> Any:
 
 
 def check(value: Any, what: str = "body") -> None:
-    """Check that the value is inside the domain of canonical JSON.
+    """Check that ``value`` contains only data that canonical JSON allows.
+
+    For example, it must have no floats and no text that is not NFC.
 
     Raises:
-        Malformed: it is not. The message has the path of the first invalid field.
+        Malformed: the value is not allowed. The message has the path of the first invalid field, which begins with
+            ``what``.
     """
     members = 0
     stack: list[tuple[Any, _JsonPath, int]] = [(value, (what,), 1)]

@@ -43,9 +43,10 @@ class SharedRegistry(NamedTuple):
         return None if identity is None or identity.revoked else identity
 
     def fact(self, kind: str, subject: str) -> StoredFact | None:
-        """Return the newest fact of this kind and subject, unless its provider is revoked.
+        """Return the newest fact of this ``kind`` and ``subject``, or None if there is none or the key of its provider
+        is revoked.
 
-        Facts from a node that has left the cluster still count.
+        A fact from a node that has left the cluster is still returned.
         """
         known = self.facts.get(kind, subject)
         if known is None:
@@ -88,10 +89,10 @@ class Context(NamedTuple):
 
     @property
     def roles(self) -> tuple[str, ...]:
-        """Return the signer's roles in this project. An unknown or revoked identity has none.
+        """Return the roles that the proposal's signer has in this project. An unknown or revoked identity has no roles.
 
-        An unsigned proposal gets the roles of an unknown signer. If it names a registered signer, it gets no roles,
-        because nothing proves that this signer sent it.
+        An unsigned proposal gets the role ``proposer:*``. If it claims to come from a registered signer, it gets no
+        roles, because nothing proves that this signer sent it.
         """
         if self.trusting:
             return () if self.signer in self.registry.cluster.identities.entries else ("proposer:*",)
@@ -117,7 +118,9 @@ class Verdict(NamedTuple):
 
 
 def passed(*reasons: str, facts: tuple[str, ...] = ()) -> Verdict:
-    """Build the verdict of a guard that passes. The reasons justify it in the Decision Record."""
+    """Build the verdict of a guard that passes. The ``reasons`` say why it passes, and appear in the Decision
+    Record.
+    """
     return Verdict(True, reasons, facts)
 
 
@@ -141,29 +144,32 @@ INPUTS: dict[str, type[msgspec.Struct]] = {}
 
 def guard(function: Guard) -> Guard:
     """Register a guard under its own name."""
-    _register(GUARDS, function)
+    _register_by_name(GUARDS, function)
     return function
 
 
 def effect(function: Effect) -> Effect:
     """Register an effect under its own name. It returns {region attribute: new region value}."""
-    _register(EFFECTS, function)
+    _register_by_name(EFFECTS, function)
     return function
 
 
 def choice(function: Choice) -> Choice:
-    """Register a pure function that picks the target phase where the chart says ``to: {choice: …}``."""
-    _register(CHOICES, function)
+    """Register a pure function that picks a transition's target phase.
+
+    The statechart refers to such a function with ``to: {choice: …}``.
+    """
+    _register_by_name(CHOICES, function)
     return function
 
 
 def inputs(kind: type[S]) -> type[S]:
     """Register the Struct of a transition's inputs under its class name."""
-    _register(INPUTS, kind)
+    _register_by_name(INPUTS, kind)
     return kind
 
 
-def _register(table: dict[str, Any], thing: Any) -> None:
+def _register_by_name(table: dict[str, Any], thing: Any) -> None:
     if thing.__name__ in table and table[thing.__name__] is not thing:
         raise ChartError(f"{thing.__name__} is defined twice")
     table[thing.__name__] = thing
@@ -176,10 +182,10 @@ def run_guard(name: str, context: Context) -> GuardOutcome:
 
 
 def check_chart_bindings(chart: Chart) -> None:
-    """Check that every guard, effect, choice and type of inputs that the chart names is registered.
+    """Check that every guard, effect, choice and type of inputs that ``chart`` names is registered.
 
     Raises:
-        ChartError: some are not. The message lists all of them.
+        ChartError: a name is not registered. The message lists all such names.
     """
     used = chart.collect_rule_names()
     problems: list[str] = []

@@ -32,13 +32,20 @@ _TRANSITION_KEYS = {
 }  # fmt: skip
 _DEFAULT_SIGNER_ROLES = ("proposer", "operator")
 _PART_HASHES_SINCE_VERSION = 3
-"""From this chart version on, a proposal may name the hash of a part of its project instead of HEAD (parts.py)."""
+"""Gives the first statechart version in which a proposal may name the hash of a part of its project instead of the
+hash of the whole state (parts.py).
+"""
 _WHOOSH_DETAILS_SINCE_VERSION = 6
 _OPERATOR_REVIEW_SINCE_VERSION = 7
 _LICENSE_KEPT_SINCE_VERSION = 4
-"""From this chart version on, a fact from the license authority is kept until a newer one replaces it."""
+"""Gives the first statechart version in which a fact from the license authority is kept until a newer fact replaces
+it.
+"""
 _FIRST_CHART_STORED_HASH = "sha256-58b61bc8e6f4a696c0df3e24e7f16c7f35d0de7a2edd7c1770116034a9a9b0f7"
-"""Stored logs identify the first released chart by this hash, which also covered `why` and `tree`."""
+"""Holds the hash by which stored logs identify the first released statechart.
+
+Unlike later chart hashes, it also covered the keys `why` and `tree`.
+"""
 _FIRST_CHART_COMPUTED_HASH = "sha256-9cedbaa4c6ab19d138ad6e2420b0ab58449a77bec802b1c32129b1c751138631"
 
 
@@ -50,9 +57,9 @@ class Choice(NamedTuple):
 
 
 class TransitionGate(NamedTuple):
-    """Blocks the transitions of some regions while other regions are in certain phases.
+    """Describes a gate, which blocks the transitions of some regions while other regions are in certain phases.
 
-    It is checked before phases and guards.
+    The reducer checks gates before it checks a transition's source phase and guards.
     """
 
     name: str
@@ -136,28 +143,34 @@ class Chart(NamedTuple):
 
     @property
     def supports_part_hashes(self) -> bool:
-        """Return whether a proposal may name the hash of a part of its project instead of HEAD."""
+        """Return whether this statechart lets a proposal name the hash of a part of its project instead of the hash
+        of the whole state.
+        """
         return int(self.version) >= _PART_HASHES_SINCE_VERSION
 
     @property
     def keeps_license_facts(self) -> bool:
-        """Return whether facts about licenses are exempt from being removed as outdated."""
+        """Return whether this statechart keeps facts about licenses until newer facts replace them, instead of
+        removing them as outdated.
+        """
         return int(self.version) >= _LICENSE_KEPT_SINCE_VERSION
 
     @property
     def keeps_whoosh_details(self) -> bool:
-        """Return whether tasks keep an issue's labels and priority and the text of any result, and accept late
-        results.
+        """Return whether this statechart supports the task details that WHOOSH's callers need: tasks keep their
+        issue's labels and priority and the text of any result, and late results are accepted.
         """
         return int(self.version) >= _WHOOSH_DETAILS_SINCE_VERSION
 
     @property
     def lets_operators_review(self) -> bool:
-        """Return whether an operator may review any task of a council, and the setting council_review exists."""
+        """Return whether this statechart lets an operator review any task of a council, and has the setting
+        ``council_review``.
+        """
         return int(self.version) >= _OPERATOR_REVIEW_SINCE_VERSION
 
     def list_all_charts(self) -> tuple[Chart, ...]:
-        """Return all charts of this build, beginning with this one."""
+        """Return this chart, followed by all other released charts that this build can apply."""
         return (self, *self.others)
 
     def find_by_hash(self, chart_hash: str) -> Chart | None:
@@ -224,9 +237,9 @@ def load_chart(text: str) -> Chart:
 
 
 def find_removed_phases(old: Chart, new: Chart) -> list[str]:
-    """List, as ``region.PHASE``, the phases of ``old`` that ``new`` lacks.
+    """List, as ``region.PHASE``, the phases that the chart ``old`` has and the chart ``new`` lacks.
 
-    A project in such a phase could never leave it.
+    After a switch to ``new``, a project in such a phase could never leave it.
     """
     return [
         f"{name}.{phase}"
@@ -238,7 +251,10 @@ def find_removed_phases(old: Chart, new: Chart) -> list[str]:
 
 
 def _compute_chart_hash(document: Mapping[str, Any]) -> str:
-    """Hash everything that affects decisions. Leave out `why`, which only explains, and `tree`, which is only drawn."""
+    """Compute a statechart's hash over everything that affects decisions.
+
+    Leave out the key `why`, which only explains a transition, and the key `tree`, which only lays out the picture.
+    """
     deciding = {name: part for name, part in document.items() if name != "tree"}
     for kind in ("project", "cluster"):
         rows = document[kind]["transitions"].items()
@@ -249,7 +265,9 @@ def _compute_chart_hash(document: Mapping[str, Any]) -> str:
 
 
 YAML_NODES_MAX = 10_000
-"""Limits the lists and mappings of a document. libyaml crashes the process if about ten times as many are nested."""
+"""Limits the number of lists and mappings in a YAML document. libyaml crashes the process if about ten times as
+many are nested.
+"""
 
 
 def parse_strict_yaml(text: str, what: str) -> Any:
@@ -285,7 +303,8 @@ def _describe_yaml_error(text: str, error: yaml.YAMLError) -> str:
 class _StrictYamlLoader(yaml.CSafeLoader):
     """Loads YAML and refuses duplicate keys.
 
-    It uses libyaml's parser, which is ten times as fast, because every start waits for it.
+    It uses libyaml's parser, which is ten times as fast as the Python parser, because every start of SWOOSH must parse
+    the statecharts.
     """
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:

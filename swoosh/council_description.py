@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from swoosh import limits, retry_hints, windows
-from swoosh.board_council import Attendance, BoardCouncil, Opening, Seat
+from swoosh.board_council import BoardCouncil, CouncilSeat, Opening, SeatAttendance
 from swoosh.catalog import SharedRegistry
 from swoosh.settings import WINDOW_CLASSES
 from swoosh.state import BoardTask, Claim, Council, Member, ProjectRegions, derive_control_flags
 
 
 def describe_council(regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> BoardCouncil | None:
-    """Return the project's council at ``now_ms``, or None unless it has one that works on the board."""
+    """Return a description of the project's council at the time ``now_ms``, or None if the project has no council
+    that works on the task board.
+    """
     council, ingestion, environment = regions.council, regions.ingestion, regions.environment
     if not council.board:
         return None
@@ -47,15 +49,18 @@ def describe_council(regions: ProjectRegions, registry: SharedRegistry, now_ms: 
         tool_pins=council.tool_pins,
         trial=environment.trial or None,
         window_source=registry.setting("window_source"),
-        openings={name: _find_opening(name, regions, registry, now_ms) for name in WINDOW_CLASSES},
+        openings={name: _find_window_opening(name, regions, registry, now_ms) for name in WINDOW_CLASSES},
         next_window=_find_next_window(regions.execution.active_window_id, registry, now_ms),
-        revoked=_list_revoked(approvers, registry),
+        revoked=_list_revoked_principals(approvers, registry),
         removed=tuple((each.role, each.principal) for each in (council.formation and council.removed) or ()),
     )
 
 
-def list_certified(council: Council) -> tuple[Member, ...]:
-    """Return the members. While one of them is being replaced, these are the others who still claim their roles."""
+def list_certified_members(council: Council) -> tuple[Member, ...]:
+    """Return the council's certified members.
+
+    While an election is replacing one member, return the other members who still claim their roles.
+    """
     continuing = council.continuing or ()
     return council.members or tuple(
         each for each in continuing if council.claims.get(each.role) == Claim(each.agent, each.principal)
@@ -66,41 +71,44 @@ def _has_approvals(task: BoardTask) -> bool:
     return task.state == "DONE" and bool(task.verdicts)
 
 
-def _list_revoked(principals: Iterable[str], registry: SharedRegistry) -> tuple[str, ...]:
+def _list_revoked_principals(principals: Iterable[str], registry: SharedRegistry) -> tuple[str, ...]:
     known = registry.cluster.identities.entries
     return tuple(sorted(each for each in set(principals) if each in known and known[each].revoked))
 
 
 def _list_seats(
     regions: ProjectRegions, required: tuple[str, ...], registry: SharedRegistry, now_ms: int
-) -> tuple[Seat, ...]:
+) -> tuple[CouncilSeat, ...]:
     council, seats = regions.council, []
-    certified = {each.role: Claim(each.agent, each.principal) for each in list_certified(council)}
+    certified = {each.role: Claim(each.agent, each.principal) for each in list_certified_members(council)}
     for role in (*required, *(council.formation.optional_roles if council.formation else ())):
         holder = certified.get(role) or council.claims.get(role)
-        if holder is None or (role not in certified and _list_revoked([holder.principal], registry)):
-            seats.append(Seat(role, role in required))
+        if holder is None or (role not in certified and _list_revoked_principals([holder.principal], registry)):
+            seats.append(CouncilSeat(role, role in required))
             continue
         pool = (regions.tasks.pools or {}).get(holder.principal)
         pool = pool if pool and pool.until_ms > now_ms else None
         report = registry.fact("agent", holder.principal)
         is_present = report.expires_at > now_ms if report else pool is not None
-        if not is_present or _list_revoked([holder.principal], registry):
-            attendance = Attendance.ABSENT
+        if not is_present or _list_revoked_principals([holder.principal], registry):
+            attendance = SeatAttendance.ABSENT
         else:
-            attendance = Attendance.AVAILABLE if pool and pool.available else Attendance.UNAVAILABLE
+            attendance = SeatAttendance.AVAILABLE if pool and pool.available else SeatAttendance.UNAVAILABLE
         labels = pool.labels if pool else ()
         seats.append(
-            Seat(role, role in required, attendance, holder.agent, holder.principal, role in certified, labels)
+            CouncilSeat(role, role in required, attendance, holder.agent, holder.principal, role in certified, labels)
         )
     return tuple(seats)
 
 
-def _find_opening(window_class: str, regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> Opening:
-    """Return the window of a time class. Where callers choose the windows, each cycle has one."""
+def _find_window_opening(window_class: str, regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> Opening:
+    """Return the window id to use for the time class ``window_class``, and the time until that window opens.
+
+    If the cluster lets callers choose their own windows, each cycle of the council gets one window.
+    """
     active, current = regions.execution.active_window_id, windows.find_current_window(registry, now_ms)
     window_id = active if window_class == "reverb" else current.id if current else f"cycle-{regions.cycle}"
-    return Opening(window_id, retry_hints.compute_ms_until_open(window_class, active, registry, now_ms))
+    return Opening(window_id, retry_hints.compute_ms_until_window_opens(window_class, active, registry, now_ms))
 
 
 def _find_next_window(active: str, registry: SharedRegistry, now_ms: int) -> Opening:

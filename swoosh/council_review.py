@@ -59,10 +59,10 @@ class CouncilReview:
         return any(principal != task.owner and principal not in task.verdicts for principal in self.seats)
 
     def find_operator_verdict(self, task: Task) -> Verdict | None:
-        """Return the verdict of someone who is still an operator of the project, or None.
+        """Return a verdict on ``task`` from someone who is still an operator of the project, or None if there is none.
 
-        Before statechart 7, such a verdict was not marked. It is recognised by coming from someone who is not a member
-        of the council.
+        Before statechart version 7, operators' verdicts were not marked. Such a verdict is recognised because its
+        author is not a member of the council.
         """
         for principal, verdict in sorted(task.verdicts.items()):
             if (verdict.by_operator or principal not in self.seats) and self._is_operator(principal):
@@ -70,19 +70,24 @@ class CouncilReview:
         return None
 
     def needed(self, task: Task) -> int:
-        """Return how many members' verdicts decide the task: the setting approval_threshold, or else a majority."""
+        """Return how many members' verdicts are needed to approve or reject ``task``.
+
+        That is the setting ``approval_threshold`` if it is set, and otherwise a majority of the possible reviewers.
+        """
         reviewers = max(1, len(self.seats) - (task.owner in self.seats))
         return min(self._threshold or quorum.majority(reviewers), reviewers)
 
     def count(self, task: Task, kind: str) -> int:
-        """Count the members, other than the task's owner, who have given it this kind of verdict."""
+        """Count the council members, other than the task's owner, who have given ``task`` the verdict ``kind``."""
         return sum(
             verdict.verdict == kind and principal != task.owner and principal in self.seats
             for principal, verdict in task.verdicts.items()
         )
 
     def tally(self, name: str, task: Task, kind: str) -> str:
-        """Say how many of the needed verdicts of this kind a task has."""
+        """Return a sentence that says how many of the needed approvals or rejections (``kind``) a task has, or that
+        an operator has decided the task.
+        """
         if verdict := self.find_operator_verdict(task):
             return f"an operator has {'approved' if verdict.verdict == APPROVE else 'rejected'} task {name}"
         what = "approvals" if kind == APPROVE else "rejections"

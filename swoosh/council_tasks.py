@@ -24,17 +24,17 @@ class CouncilTaskStage(StrEnum):
     """Says how far a council's task has progressed. Lists show the stages in this order."""
 
     IN_REVIEW = "in review"
-    """Its plan is in REVIEW, and the task is not decided yet."""
+    """The task's plan is in the phase REVIEW, and the task is neither approved nor rejected yet."""
     REJECTED = "rejected"
     CLAIMED = "claimed"
     OPEN = "open"
     DONE = "done"
-    """It has a result, and the review has not begun."""
+    """The task has a result, and the plan's review has not begun."""
     ACCEPTED = "accepted"
-    """It has passed the review, and will be delivered with its plan."""
+    """The task has passed the review, and will be delivered with its plan."""
     DELIVERED = "delivered"
     PLAN_DROPPED = "plan dropped"
-    """It was done, but an operator dropped its plan before the delivery."""
+    """The task was done, but an operator dropped its plan before the plan was delivered."""
 
 
 class ReviewerVerdict(msgspec.Struct, frozen=True):
@@ -89,7 +89,11 @@ class CouncilTaskList:
         self._agents = {member.principal: member.agent for member in regions.council.members}
 
     def iter_sort_keys(self) -> Iterator[tuple[int, int, str]]:
-        """Yield a key for each task, with its id last. The newest cycle comes first, and in it the earliest stage."""
+        """Yield a sort key for each of the council's tasks.
+
+        The keys put the newest cycle first, and order a cycle's tasks by stage. The last item of each key is the task's
+        id.
+        """
         rank = {stage: number for number, stage in enumerate(CouncilTaskStage)}
         for name, task in self._regions.execution.tasks.entries():
             yield -self._regions.cycle, rank[self._determine_stage(task)], name
@@ -97,7 +101,7 @@ class CouncilTaskList:
             yield -finished.cycle, 0, name
 
     def get(self, name: str) -> CouncilTask | None:
-        """Return the task with this id, if there is one."""
+        """Return the display row of the council's task with the id ``name``, or None if there is no such task."""
         if task := self._regions.execution.tasks.get(name):
             return self._build_task_row(name, task, self._regions.cycle, self._determine_stage(task))
         if finished := self._regions.results.entries.get(name):

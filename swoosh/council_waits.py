@@ -1,6 +1,7 @@
-"""Says what a project whose council works on the board waits for, from whom, and what a person can type.
+"""Describes what a project is waiting for if its council works on the task board: the awaited event, who must act, and
+which command a person can run.
 
-The project's status, the page and the report all show these sentences. No rule reads them.
+The project's status, the page and the report all show these descriptions. No statechart rule reads them.
 """
 
 from __future__ import annotations
@@ -8,37 +9,63 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from swoosh.board_council import Attendance, BoardCouncil, Obstacle, Opening, Seat, is_planning, is_running
+from swoosh.board_council import (
+    BoardCouncil,
+    ClaimObstacle,
+    CouncilSeat,
+    Opening,
+    SeatAttendance,
+    is_goal_being_planned,
+    is_task_running,
+)
 from swoosh.state import BoardTask, TaskRules
-from swoosh.wait_reasons import ResponsibleParty, SuggestedCommand, WaitReason, count_tasks, join_names
+from swoosh.wait_reasons import (
+    ResponsibleParty,
+    SuggestedCommand,
+    WaitReason,
+    format_shortened_name_list,
+    format_task_count,
+)
 
-OUTPUT_CHARS = 300
-START_HELPER = SuggestedCommand("If neither `swoosh up` nor a helper runs, start one", "swoosh helper")
+TRIAL_OUTPUT_CHARS_MAX = 300
+START_HELPER_SUGGESTION = SuggestedCommand("If neither `swoosh up` nor a helper runs, start one", "swoosh helper")
 
 
-def build_seat_command(project: str, role: str) -> str:
-    """Return the command with which a coding agent claims a role."""
+def build_role_claim_command(project: str, role: str) -> str:
+    """Return the `swoosh agent` command line with which a coding agent claims ``role`` in the council of
+    ``project``.
+    """
     return shlex.join(("swoosh", "agent", "--role", role, "--agent", "NAME", "--project", project))
 
 
 def list_open_roles(council: BoardCouncil) -> list[str]:
     """Return the roles that must be claimed before the council can be elected."""
-    return [seat.role for seat in council.seats if seat.is_required and seat.attendance is Attendance.OPEN]
+    return [seat.role for seat in council.seats if seat.is_required and seat.attendance is SeatAttendance.OPEN]
 
 
-def find_seat_for(council: BoardCouncil, task: BoardTask) -> Seat | None:
-    """Return the seat of the one role that the task is for. Return None if the council has no such role."""
-    return next((seat for seat in council.seats if (seat.role,) == council.roles_for(task)), None)
+def find_task_seat(council: BoardCouncil, task: BoardTask) -> CouncilSeat | None:
+    """Return the council seat whose role ``task`` requires.
+
+    Return None if the council has no such role, or if the task does not require exactly one role.
+    """
+    return next((seat for seat in council.seats if (seat.role,) == council.list_required_roles(task)), None)
 
 
-def is_without_member(council: BoardCouncil, task: BoardTask) -> bool:
-    """Say whether the task is for a role that the council lacks, that is open, or whose member is absent."""
-    seat = find_seat_for(council, task)
-    return bool(council.roles_for(task)) and (seat is None or seat.attendance in (Attendance.OPEN, Attendance.ABSENT))
+def is_task_missing_member(council: BoardCouncil, task: BoardTask) -> bool:
+    """Return whether ``task`` requires a role that no present council member holds, because the council lacks the
+    role, nobody has claimed it, or its agent is absent.
+    """
+    seat = find_task_seat(council, task)
+    return bool(council.list_required_roles(task)) and (
+        seat is None or seat.attendance in (SeatAttendance.OPEN, SeatAttendance.ABSENT)
+    )
 
 
-class CouncilWaits:
-    """Finds what one council on the board waits for. ``unfinished`` are the ids of the board's unfinished tasks."""
+class CouncilWaitFinder:
+    """Finds what a council that works on the task board is waiting for.
+
+    ``unfinished`` has the ids of the board's unfinished tasks.
+    """
 
     def __init__(
         self,
@@ -56,65 +83,71 @@ class CouncilWaits:
             if task.state == "OPEN" and not task.list_blocking_dependencies(tasks)
         }
 
-    def list_all(self, preparations: Sequence[WaitReason] | None = None) -> list[WaitReason]:
-        """Return all that the project waits for while it is not on hold, beginning with its life cycle.
+    def list_wait_reasons(self, preparations: Sequence[WaitReason] | None = None) -> list[WaitReason]:
+        """Return everything that the project is waiting for, assuming that it is not on hold.
 
-        A caller that has the project's whole state can give more exact ``preparations`` of content, tools and
-        environment.
+        The waits of its election and its cycle come first.
+
+        A caller that has the project's whole state can pass more exact waits for content, tools and environment as
+        ``preparations``.
         """
-        council, waits = self._council, list(self._list_election())
+        council, waits = self._council, list(self._iter_election_waits())
         if council.plan is not None:
-            waits += self._list_cycle()
+            waits += self._iter_cycle_waits()
         else:
-            waits += self._list_trial()
-            waits += self._list_preparations() if preparations is None else preparations
-            waits = waits or list(self._list_planning())
-        return [*waits, *self._list_missing_members(), *self._list_decisions()]
+            waits += self._iter_trial_run_waits()
+            waits += self._iter_preparation_waits() if preparations is None else preparations
+            waits = waits or list(self._iter_planning_waits())
+        return [*waits, *self._iter_missing_member_waits(), *self._iter_human_decision_waits()]
 
     # --- before a plan ------------------------------------------------------------------------------------------------
 
-    def _list_election(self) -> Iterator[WaitReason]:
+    def _iter_election_waits(self) -> Iterator[WaitReason]:
         council = self._council
         if council.is_elected or not council.has_election_begun:
             return
         if roles := list_open_roles(council):
-            what = f"an agent for each of its open roles: {join_names(roles)}"
-            yield WaitReason(what, ResponsibleParty.AGENTS, "COUNCIL_ROLE_CLAIMED", (self._offer_seat(roles[0]),))
+            what = f"an agent for each of its open roles: {format_shortened_name_list(roles)}"
+            yield WaitReason(
+                what, ResponsibleParty.AGENTS, "COUNCIL_ROLE_CLAIMED", (self._suggest_starting_agent(roles[0]),)
+            )
         else:
-            vote = () if council.is_formed else (SuggestedCommand("To vote", self._command("council", "vote")),)
+            vote = () if council.is_formed else (SuggestedCommand("To vote", self._format_command("council", "vote")),)
             yield WaitReason("the votes for its council", ResponsibleParty.ELECTORS, "COUNCIL_QUORUM_CERT", vote)
 
-    def _list_trial(self) -> Iterator[WaitReason]:
+    def _iter_trial_run_waits(self) -> Iterator[WaitReason]:
         council, step = self._council, "ENVIRONMENT_TRIAL_RECORDED"
         if council.trial and council.has_failed_trial(self._rules):
-            output = " ".join(council.trial.output.split())[-OUTPUT_CHARS:] or "it printed nothing"
-            other = self._command("propose", "TASK_RULES_CHANGED", "--inputs", '{"setup":"COMMAND"}')
+            output = " ".join(council.trial.output.split())[-TRIAL_OUTPUT_CHARS_MAX:] or "it printed nothing"
+            other = self._format_command("propose", "TASK_RULES_CHANGED", "--inputs", '{"setup":"COMMAND"}')
             remedy = SuggestedCommand("Commit a fix, or name another setup command", other)
             yield WaitReason(
                 f"a setup that works (the trial run failed: {output})", ResponsibleParty.OPERATOR, step, (remedy,)
             )
         elif council.is_ingested and not council.has_passed_trial(self._rules):
-            yield WaitReason("the trial run of its setup", ResponsibleParty.HELPER, step, (START_HELPER,))
+            yield WaitReason("the trial run of its setup", ResponsibleParty.HELPER, step, (START_HELPER_SUGGESTION,))
 
-    def _list_preparations(self) -> Iterator[WaitReason]:
+    def _iter_preparation_waits(self) -> Iterator[WaitReason]:
         council = self._council
         is_checked = council.are_tools_ready and council.is_environment_ready
         if not council.has_election_begun:
             yield WaitReason("the election of its council to begin", ResponsibleParty.LEADER, "COUNCIL_PROFILES_LOADED")
         if not council.is_ingested:
-            yield WaitReason("its content to be ingested", ResponsibleParty.HELPER, None, (START_HELPER,))
+            yield WaitReason("its content to be ingested", ResponsibleParty.HELPER, None, (START_HELPER_SUGGESTION,))
         elif council.is_elected and council.has_passed_trial(self._rules) and not is_checked:
             yield WaitReason(
                 "its tools and its environment to be checked; `swoosh projects` says more", ResponsibleParty.HELPER
             )
 
-    def _list_planning(self) -> Iterator[WaitReason]:
+    def _iter_planning_waits(self) -> Iterator[WaitReason]:
         council, unfinished = self._council, self._unfinished.values()
-        goals = [task for task in unfinished if is_planning(task) and task.state in ("OPEN", "CLAIMED")]
+        goals = [task for task in unfinished if is_goal_being_planned(task) and task.state in ("OPEN", "CLAIMED")]
         if council.phase == "IDLE":
-            yield self._describe_step("the start of its first cycle", "EXECUTION_BEGUN", council.openings["plan"])
-        elif any(map(self._can_move, unfinished)):
-            yield self._describe_step(
+            yield self._describe_helper_wait(
+                "the start of its first cycle", "EXECUTION_BEGUN", council.openings["plan"]
+            )
+        elif any(map(self._would_plan_advance_task, unfinished)):
+            yield self._describe_helper_wait(
                 f"the plan of cycle {council.cycle}", "CYCLE_PLAN_LOCKED", council.openings["plan"]
             )
         elif goals:
@@ -122,107 +155,121 @@ class CouncilWaits:
                 f"the member in the role {council.brief_owner} to plan the brief", ResponsibleParty.MEMBERS, "TASK_DONE"
             )
         elif not unfinished:
-            add = SuggestedCommand("To add a task", self._command("task", "add", "Say what should be done"))
+            add = SuggestedCommand("To add a task", self._format_command("task", "add", "Say what should be done"))
             what = "more tasks, since all are finished" if self._tasks else "tasks, since its brief has given it none"
             yield WaitReason(what, ResponsibleParty.OPERATOR, "TASKS_ADDED", (add,))
-        elif count := sum(map(self._lacks_worker, self._ready.values())):
+        elif count := sum(map(self._lacks_available_worker, self._ready.values())):
             yield WaitReason(
-                f"an available member who can take {count_tasks(count)}", ResponsibleParty.MEMBERS, "AGENTS_PRESENT"
+                f"an available member who can take {format_task_count(count)}",
+                ResponsibleParty.MEMBERS,
+                "AGENTS_PRESENT",
             )
         if count := sum(task.is_delivered for task in unfinished):
-            what = f"the pull requests of {count_tasks(count)} to be merged at the forge"
+            what = f"the pull requests of {format_task_count(count)} to be merged at the forge"
             yield WaitReason(what, ResponsibleParty.OPERATOR, "TASK_MERGED")
         if count := sum(task.state == "ACCEPTED" and not task.is_delivered for task in unfinished):
-            why = SuggestedCommand("To see why", self._command("queue"))
-            yield WaitReason(f"the merge of {count_tasks(count)}", ResponsibleParty.HELPER, "TASK_MERGED", (why,))
+            why = SuggestedCommand("To see why", self._format_command("queue"))
+            yield WaitReason(f"the merge of {format_task_count(count)}", ResponsibleParty.HELPER, "TASK_MERGED", (why,))
 
-    def _can_move(self, task: BoardTask) -> bool:
-        """Say whether a plan would bring the task nearer to its merge."""
+    def _would_plan_advance_task(self, task: BoardTask) -> bool:
+        """Return whether including ``task`` in the council's next plan would bring the task closer to being merged."""
         council, rules = self._council, self._rules
-        if not council.can_plan(task, self._tasks):
+        if not council.can_include_in_plan(task, self._tasks):
             return False
         if task.state == "OPEN":
             return not rules.paused and council.has_available_worker(task)
-        return is_running(task) or council.is_approved(task, rules) or council.is_sure_to_be_reviewed(task, rules)
+        return (
+            is_task_running(task)
+            or council.is_submission_approved(task, rules)
+            or council.is_sure_to_be_reviewed(task, rules)
+        )
 
-    def _lacks_worker(self, task: BoardTask) -> bool:
-        return not is_without_member(self._council, task) and not self._council.has_available_worker(task)
+    def _lacks_available_worker(self, task: BoardTask) -> bool:
+        return not is_task_missing_member(self._council, task) and not self._council.has_available_worker(task)
 
     # --- the cycle ----------------------------------------------------------------------------------------------------
 
-    def _list_cycle(self) -> Iterator[WaitReason]:
+    def _iter_cycle_waits(self) -> Iterator[WaitReason]:
         council = self._council
         if council.phase == "REVERB":
-            yield self._describe_reverb()
+            yield self._describe_reverb_wait()
         elif council.has_new_members:
             what = "the end of its cycle, since other members were seated"
-            yield WaitReason(what, ResponsibleParty.HELPER, "CYCLE_INTERRUPTED", (START_HELPER,))
+            yield WaitReason(what, ResponsibleParty.HELPER, "CYCLE_INTERRUPTED", (START_HELPER_SUGGESTION,))
         elif council.has_pins:
-            yield from self._list_work() if council.phase == "WORK" else self._list_review()
+            yield from self._iter_work_phase_waits() if council.phase == "WORK" else self._iter_review_phase_waits()
         elif council.is_elected:
-            drop = self._command("propose", "EXECUTION_PLAN_CHANGED", "--inputs", '{"reason":"its basis has changed"}')
+            drop = self._format_command(
+                "propose", "EXECUTION_PLAN_CHANGED", "--inputs", '{"reason":"its basis has changed"}'
+            )
             what = "its plan to be dropped, since the content or the environment has changed"
             yield WaitReason(
                 what, ResponsibleParty.OPERATOR, "EXECUTION_PLAN_CHANGED", (SuggestedCommand("To drop it", drop),)
             )
 
-    def _list_work(self) -> Iterator[WaitReason]:
+    def _iter_work_phase_waits(self) -> Iterator[WaitReason]:
         council = self._council
-        running = sum(is_running(task) for _, task in council.list_planned(self._tasks))
+        running = sum(is_task_running(task) for _, task in council.list_planned_tasks(self._tasks))
         claimable = not self._rules.paused and sum(
-            council.find_obstacle(name, task) in (None, Obstacle.WINDOW) and council.has_available_worker(task)
+            council.find_claim_obstacle(name, task) in (None, ClaimObstacle.WINDOW)
+            and council.has_available_worker(task)
             for name, task in self._ready.items()
             if not task.goal
         )
         if council.is_past_deadline or not (running or claimable):
-            yield self._describe_step("its review to begin", "CYCLE_REVIEW_OPENED", council.openings["review"])
+            yield self._describe_helper_wait("its review to begin", "CYCLE_REVIEW_OPENED", council.openings["review"])
             return
         if running:
-            yield WaitReason(f"the results of {count_tasks(running)}", ResponsibleParty.MEMBERS, "TASK_DONE")
+            yield WaitReason(f"the results of {format_task_count(running)}", ResponsibleParty.MEMBERS, "TASK_DONE")
         if claimable:
             opens_in_ms = council.openings["work"].opens_in_ms or None
             yield WaitReason(
-                f"claims to {count_tasks(claimable)}", ResponsibleParty.MEMBERS, "TASK_CLAIMED", (), opens_in_ms
+                f"claims to {format_task_count(claimable)}", ResponsibleParty.MEMBERS, "TASK_CLAIMED", (), opens_in_ms
             )
 
-    def _list_review(self) -> Iterator[WaitReason]:
-        council, planned = self._council, self._council.list_planned(self._tasks)
+    def _iter_review_phase_waits(self) -> Iterator[WaitReason]:
+        council, planned = self._council, self._council.list_planned_tasks(self._tasks)
         count = not self._rules.paused and sum(council.is_sure_to_be_reviewed(task, self._rules) for _, task in planned)
         if count and not council.is_past_deadline:
-            yield WaitReason(f"verdicts on {count_tasks(count)}", ResponsibleParty.MEMBERS, "TASK_JUDGED")
+            yield WaitReason(f"verdicts on {format_task_count(count)}", ResponsibleParty.MEMBERS, "TASK_JUDGED")
         else:
-            yield self._describe_step("REVERB to begin", "CYCLE_WORK_ACCEPTED", council.openings["reverb"])
+            yield self._describe_helper_wait("REVERB to begin", "CYCLE_WORK_ACCEPTED", council.openings["reverb"])
 
-    def _describe_reverb(self) -> WaitReason:
+    def _describe_reverb_wait(self) -> WaitReason:
         council = self._council
-        if (merging := council.list_merging(self._tasks)) and not council.is_past_deadline:
-            what = f"the {'pull requests' if self._rules.delivery else 'merge'} of {count_tasks(len(merging))}"
+        if (merging := council.list_tasks_awaiting_merger(self._tasks)) and not council.is_past_deadline:
+            what = f"the {'pull requests' if self._rules.delivery else 'merge'} of {format_task_count(len(merging))}"
             return WaitReason(
                 what,
                 ResponsibleParty.HELPER,
                 "TASK_DELIVERED" if self._rules.delivery else "TASK_MERGED",
-                (START_HELPER,),
+                (START_HELPER_SUGGESTION,),
             )
-        if council.list_unsubmitted(self._tasks):
-            return self._describe_step("its results to be submitted", "CYCLE_SUBMITTED", council.openings["reverb"])
-        return self._describe_step("the end of its cycle", "CYCLE_ENDED", council.next_window)
+        if council.list_unsubmitted_work(self._tasks):
+            return self._describe_helper_wait(
+                "its results to be submitted", "CYCLE_SUBMITTED", council.openings["reverb"]
+            )
+        return self._describe_helper_wait("the end of its cycle", "CYCLE_ENDED", council.next_window)
 
     # --- tasks that hold up no cycle ----------------------------------------------------------------------------------
 
-    def _list_missing_members(self) -> Iterator[WaitReason]:
+    def _iter_missing_member_waits(self) -> Iterator[WaitReason]:
         council, waiting = self._council, dict[tuple[str, ...], list[BoardTask]]()
         for task in self._ready.values() if council.is_elected else ():
-            if is_without_member(council, task):
-                waiting.setdefault(council.roles_for(task), []).append(task)
+            if is_task_missing_member(council, task):
+                waiting.setdefault(council.list_required_roles(task), []).append(task)
         for roles, tasks in sorted(waiting.items()):
-            role, count = " and ".join(roles), count_tasks(len(tasks))
-            if find_seat_for(council, tasks[0]):
+            role, count = " and ".join(roles), format_task_count(len(tasks))
+            if find_task_seat(council, tasks[0]):
                 what = f"an agent in the role {role}, for {count}"
-                yield WaitReason(what, ResponsibleParty.AGENTS, "COUNCIL_SEAT_CLAIMED", (self._offer_seat(role),))
+                yield WaitReason(
+                    what, ResponsibleParty.AGENTS, "COUNCIL_SEAT_CLAIMED", (self._suggest_starting_agent(role),)
+                )
             else:
-                known = join_names([seat.role for seat in council.seats])
+                known = format_shortened_name_list([seat.role for seat in council.seats])
                 see = SuggestedCommand(
-                    f"Label them with one of its roles ({known}), or drop them. To see them", self._command("tasks")
+                    f"Label them with one of its roles ({known}), or drop them. To see them",
+                    self._format_command("tasks"),
                 )
                 yield WaitReason(
                     f"another role for {count}, since no member can be {role}",
@@ -231,30 +278,34 @@ class CouncilWaits:
                     (see,),
                 )
 
-    def _list_decisions(self) -> Iterator[WaitReason]:
-        if count := sum(map(self._needs_decision, self._unfinished.values())):
-            decide = SuggestedCommand("To go through them", self._command("review"))
-            yield WaitReason(f"a decision about {count_tasks(count)}", ResponsibleParty.OPERATOR, None, (decide,))
+    def _iter_human_decision_waits(self) -> Iterator[WaitReason]:
+        if count := sum(map(self._needs_human_decision, self._unfinished.values())):
+            decide = SuggestedCommand("To go through them", self._format_command("review"))
+            yield WaitReason(f"a decision about {format_task_count(count)}", ResponsibleParty.OPERATOR, None, (decide,))
 
-    def _needs_decision(self, task: BoardTask) -> bool:
-        """Say whether the task is stuck or has a question, or no member that is there will decide its submission."""
+    def _needs_human_decision(self, task: BoardTask) -> bool:
+        """Return whether a person must decide about ``task``: it is stuck, its agent has a question, or no
+        available council member will decide on its submission.
+        """
         council, rules = self._council, self._rules
         if task.state != "DONE":
             return task.state == "STUCK" or task.open_request is not None
         return council.is_elected and not (
-            council.is_approved(task, rules) or council.is_sure_to_be_reviewed(task, rules)
+            council.is_submission_approved(task, rules) or council.is_sure_to_be_reviewed(task, rules)
         )
 
     # --- shared -------------------------------------------------------------------------------------------------------
 
-    def _describe_step(self, what: str, step: str, opening: Opening) -> WaitReason:
-        """Describe a step that the helper takes as soon as its window is open."""
+    def _describe_helper_wait(self, what: str, step: str, opening: Opening) -> WaitReason:
+        """Describe the wait for the transition ``step``, which `swoosh helper` proposes as soon as the time window
+        ``opening`` is open.
+        """
         if opening.opens_in_ms:
             return WaitReason(what, ResponsibleParty.CLOCK, step, (), opening.opens_in_ms)
-        return WaitReason(what, ResponsibleParty.HELPER, step, (START_HELPER,))
+        return WaitReason(what, ResponsibleParty.HELPER, step, (START_HELPER_SUGGESTION,))
 
-    def _offer_seat(self, role: str) -> SuggestedCommand:
-        return SuggestedCommand("To start one", build_seat_command(self._project, role))
+    def _suggest_starting_agent(self, role: str) -> SuggestedCommand:
+        return SuggestedCommand("To start one", build_role_claim_command(self._project, role))
 
-    def _command(self, *words: str) -> str:
+    def _format_command(self, *words: str) -> str:
         return shlex.join(("swoosh", *words, "--project", self._project))

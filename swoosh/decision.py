@@ -61,12 +61,11 @@ def derive_decision_record(
 def derive_and_encode_record(
     record: WalRecord, record_hash: str, prev_dr: str, redactions: Sequence[str] = ()
 ) -> tuple[DecisionRecord, bytes]:
-    """Derive the Decision Record from a WAL record, and return it with its encoded bytes.
+    """Derive the Decision Record from a WAL record, and return the Decision Record with its encoded bytes.
 
-    ``prev_dr`` is the project's previous Decision Record, or empty.
-
-    ``redactions`` are the paths of texts to replace, where ``guards.*.reasons`` means the reasons of every guard. The
-    justification is built from the guards' reasons, so redacted reasons are missing there too.
+    ``prev_dr`` is the id of the project's previous Decision Record, or empty if there is none. ``redactions`` are the
+    paths of texts to replace with a placeholder, where ``guards.*.reasons`` means the reasons of every guard. The
+    justification is built from the guards' reasons, so redacted reasons are missing from the justification too.
     """
     fields: dict[str, Any] = {
         "schema": DECISION_RECORD_SCHEMA,
@@ -125,8 +124,8 @@ def to_ucxl_component(project: str) -> str:
 
 
 def extract_op_class(idem_key: str) -> str:
-    """Return the ``opClass`` of a key of the form ``goalId:beatIndex:opClass:uuid``, or an empty string for any
-    other key.
+    """Return the part ``opClass`` of an idempotency key of the form ``goalId:beatIndex:opClass:uuid``, or an empty
+    string for any other key.
     """
     parts = idem_key.split(":")
     return parts[2] if len(parts) >= 4 else ""
@@ -144,7 +143,12 @@ def _expand_guard_wildcard(path: str, guards: Iterable[str]) -> list[str]:
 
 
 def _redact_field(fields: dict[str, Any], path: list[str]) -> bool:
-    """Replace the text at ``path``. Identity, hashes and chain links stay, because they are what the record proves."""
+    """Replace the text at ``path`` in a Decision Record's ``fields`` with a placeholder.
+
+    Return whether the path named a field that may be redacted.
+
+    The signer, the hashes and the chain links are never redacted, because the record exists to prove them.
+    """
     *parents, last = path
     node: Any = fields
     for name in parents:

@@ -18,9 +18,10 @@ from swoosh.state import Identity
 INVITATION, REGISTRAR = "invitation", "registrar"
 """The roles that may register one invited key, and the keys of one's own agents."""
 GRANTABLE_ROLES = ("operator", REGISTRAR)
-"""An invitation can grant these roles.
+"""Lists the roles that an invitation can grant.
 
-An invited key also signs in ``@cluster``, where no transition is open to operators.
+An invited key may also sign in the project ``@cluster``. The role operator gives it no rights there, because no
+transition of ``@cluster`` is open to operators.
 """
 _GRANTS_PREFIX = "grants:"
 
@@ -44,22 +45,24 @@ def build_invitation_identity(name: str, roles: Iterable[str], project: str) -> 
 
 
 def build_invited_identity(issuer: KeyHolder) -> Identity:
-    """Build the identity of the key that joins with this invitation."""
+    """Build the identity (name, roles and projects) of the key that joins the cluster with the invitation
+    ``issuer``.
+    """
     roles = tuple(role for role in GRANTABLE_ROLES if _GRANTS_PREFIX + role in issuer.roles)
     return Identity(issuer.name, roles, issuer.projects)
 
 
 def build_agent_identity(issuer: KeyHolder, name: str) -> Identity:
-    """Build the identity of an invited key's agent.
+    """Build the identity of an agent that the invited key ``issuer`` registers.
 
-    Its name ends with the key's name, so it cannot pose as another key's agent.
+    The agent's name ends with the issuer's name, so that the agent cannot pose as another key's agent.
     """
     return Identity(f"{name}-{issuer.name}", ("agent",), tuple(each for each in issuer.projects if each != CLUSTER))
 
 
-def may_register(issuer: KeyHolder, subject: KeyHolder) -> bool:
-    """Return whether an invitation or an invited key may register another key with exactly this name, these roles
-    and these projects.
+def may_register_key(issuer: KeyHolder, subject: KeyHolder) -> bool:
+    """Return whether ``issuer``, an invitation or an invited key, may register a key with exactly the name, roles
+    and projects of ``subject``.
     """
     if INVITATION in issuer.roles:
         allowed = build_invited_identity(issuer)

@@ -17,7 +17,10 @@ from swoosh.outcome import FieldChange
 from swoosh.state import Regions
 
 COLLECTION_CHANGES_MAX = 64
-"""At most this many changes are listed for one collection. If there are more, only its old and new size are given."""
+"""Limits the number of changed entries that a diff lists for one collection.
+
+If more entries have changed, the diff gives only the collection's old and new size.
+"""
 
 
 def diff_regions(before: Regions, after: Regions) -> Iterator[FieldChange]:

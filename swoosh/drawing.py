@@ -27,7 +27,10 @@ FAN_IN_ARROWS_MAX = 2  # arrows from so many phases to one are still easier to f
 CREATION_REGION = "meta"  # the region that knows whether there is a project at all
 
 ActivePhases = Mapping[str, str]
-"""Maps each region of one project to the phase to highlight. It is empty for a diagram without a project."""
+"""Maps each region of one project to its current phase, which the diagram highlights.
+
+The mapping is empty for a diagram that shows no particular project.
+"""
 
 
 class DiagramEdge(NamedTuple):
@@ -43,10 +46,10 @@ class DiagramEdge(NamedTuple):
 
 
 class DiagramPhase(NamedTuple):
-    """Describes one phase in the diagram.
+    """Describes one phase in the statechart's diagram.
 
-    ``lines`` lists the transitions that stay in it or enter it from any phase, and ``holds`` names the boxes that it
-    blocks.
+    ``lines`` lists the transitions that stay in the phase or enter it from any phase. ``holds`` names the diagram's
+    boxes that are blocked during the phase. ``lit`` says whether the phase is highlighted.
     """
 
     name: str
@@ -61,7 +64,10 @@ class DiagramPhase(NamedTuple):
 
 
 class DiagramRegion(NamedTuple):
-    """Describes one state machine in the diagram. A box may contain several."""
+    """Describes one region of the statechart, with its phases and arrows, for the diagram.
+
+    A box of the diagram may contain several regions.
+    """
 
     name: str
     title: str
@@ -71,9 +77,10 @@ class DiagramRegion(NamedTuple):
 
 
 class DiagramBox(NamedTuple):
-    """Describes one node of the chart's tree.
+    """Describes one box of the diagram, which stands for a top-level node of the statechart's ``tree``.
 
-    ``beside`` means that it is a hold, which always exists, and not a phase of the lifecycle.
+    ``beside`` is true for a box whose regions can put a project on hold. Such a box is always active and is drawn
+    beside the others, which are the phases of the project's lifecycle.
     """
 
     name: str
@@ -123,7 +130,10 @@ def iter_node_regions(name: str, node: Mapping[str, Any]) -> Iterator[tuple[str,
 
 
 def list_drawn_phases(shape: RegionPhases, body: Mapping[str, Any]) -> tuple[str, ...]:
-    """List the region's phases to draw, leaving out the one in which it rests while its box is not active."""
+    """List the phases of a region to draw.
+
+    Leave out the idle phase that the region has while its box in the diagram is not active.
+    """
     outside = shape.initial if body.get("initial", shape.initial) != shape.initial else None
     return tuple(phase for phase in shape.phases if phase != outside)
 
@@ -155,8 +165,8 @@ def _iter_phase_captions(chart: Chart, shape: RegionPhases, phase: str, arrows: 
 
 
 def _applies_from_any_phase(transition: Transition, shape: RegionPhases) -> bool:
-    """Return whether the transition leads from all phases of the region to one, and from so many that arrows would
-    only add clutter.
+    """Return whether ``transition`` leads from every phase of the region to the same phase, and the region has so
+    many phases that drawing an arrow from each would clutter the diagram.
     """
     everywhere = transition.region == shape.name and len(transition.sources) == len(shape.phases) > FAN_IN_ARROWS_MAX
     return everywhere and len(set(transition.targets.values())) == 1
@@ -184,7 +194,7 @@ def _format_transition_label(transition: Transition, shape: RegionPhases) -> str
 
 
 def _list_blocked_boxes(chart: Chart, region: str, phase: str) -> tuple[str, ...]:
-    """List the boxes that a gate blocks while ``region`` is in ``phase``."""
+    """List the names of the diagram's boxes whose transitions a gate blocks while ``region`` is in ``phase``."""
     blocked = {held for gate in chart.gates if phase in gate.closed_while.get(region, ()) for held in gate.blocks}
     return tuple(
         name
@@ -207,9 +217,9 @@ _LEGEND_TEXT = (
 
 
 def render_dot(chart: Chart, phases: ActivePhases | None = None) -> str:
-    """Render the chart as Graphviz DOT.
+    """Render the statechart as Graphviz DOT, with ``phases`` highlighted.
 
-    The lifecycle runs from top to bottom, holds are in a column beside it, and ``phases`` are highlighted.
+    The lifecycle runs from top to bottom, and the regions that can put a project on hold are in a column beside it.
     """
     shown = build_diagram(chart, phases)
     lines = [
@@ -269,7 +279,10 @@ def _format_dot_label(names: Iterable[str]) -> str:
 
 
 def _render_dot_box_edges(shown: Diagram) -> Iterator[str]:
-    """Render the arrows between boxes. They are clipped at the borders, so any node inside a box can anchor them."""
+    """Yield the DOT lines for the arrows between the diagram's boxes.
+
+    Graphviz clips these arrows at the borders of the boxes, so any node inside a box can serve as an arrow's end.
+    """
     boxes = {box.name: box for box in shown.boxes}
     yield f'project [shape=circle, fillcolor="{_INK}", label="", width=0.16, fixedsize=true];'
     yield (
@@ -288,7 +301,9 @@ def _render_dot_box_edges(shown: Diagram) -> Iterator[str]:
 
 
 def _render_dot_layout_edges(boxes: Iterable[DiagramBox]) -> Iterator[str]:
-    """Render invisible edges that stack the lifecycle's boxes in one column, and the holds in another."""
+    """Yield invisible DOT edges that make Graphviz stack the lifecycle's boxes in one column, and the boxes that
+    can hold a project in another column.
+    """
     main = [box for box in boxes if not box.beside]
     for upper, lower in pairwise(main):
         for one in upper.regions:

@@ -25,19 +25,18 @@ from swoosh.errors import CorruptDataError
 from swoosh.principal import normalise
 
 ENTRY_FORMAT_VERSION = 1
-"""Gives the version of the codec.
+"""Gives the version of the encoding of log entries.
 
-A new version must come with a new chart, so that a node that cannot read it applies nothing.
+A new version must come with a new statechart, so that a node that cannot read the encoding applies no such entry.
 """
 _HEADER_BYTES_MAX = 1_024
-"""The fields before the items of an entry take fewer bytes than this."""
+"""Gives an upper bound for the encoded size of the fields that precede the items of a log entry."""
 
 
 class ProposalItem(NamedTuple):
-    """Holds one proposal as it was sent.
+    """Holds one proposal in a log entry, as the bytes that were sent.
 
-    ``trusted`` means that a cluster created with ``--insecure-signers`` accepted it unsigned.
-
+    ``trusted`` means that a cluster created with ``--insecure-signers`` accepted the proposal without a signature.
     ``voters`` are the principals whose votes inside the inputs were verified before the proposal entered the log.
     """
 
@@ -47,9 +46,11 @@ class ProposalItem(NamedTuple):
 
 
 class SignedBatchItem(NamedTuple):
-    """Holds proposals under one signature, kept together so that it can be verified again.
+    """Holds a batch of proposals under one signature.
 
-    An ``@prev`` chain stays within one batch.
+    They stay together in the log so that the signature can be verified again.
+
+    The state reference ``@prev`` can refer only to an earlier proposal of the same batch.
     """
 
     signer: str
@@ -64,11 +65,11 @@ class FactItem(NamedTuple):
 
 
 class CheckpointItem(NamedTuple):
-    """Records the ``cluster_hash`` that a majority of members reported for the index ``at``, and the nodes that
+    """Records the ``cluster_hash`` that a majority of members reported for the log index ``at``, and the ``nodes`` that
     reported it.
 
-    If the hash is empty, ``nodes`` reported but no majority agrees. The cluster then accepts no proposals until a later
-    checkpoint has a hash.
+    An empty hash means that ``nodes`` have reported, but that no majority agrees. The cluster then accepts no proposals
+    until a later checkpoint has a hash.
     """
 
     at: int
@@ -81,8 +82,9 @@ class HashRequestItem(NamedTuple):
 
 
 class OutboxDeliveredItem(NamedTuple):
-    """Records that the sink of an outbox has received every record of each of these projects up to the given
-    sequence number.
+    """Records how far an outbox has delivered records to its sink.
+
+    ``upto`` pairs each project with the sequence number up to which the sink has all its records.
     """
 
     outbox: str
@@ -102,21 +104,24 @@ class OutboxSkippedItem(NamedTuple):
 
 
 class TimeGap(NamedTuple):
-    """A part of the log's time that no running leader has lived through."""
+    """Describes a span of the log's time that no running leader has observed, for example because all nodes were
+    down or a clock jumped.
+    """
 
     start_ms: int
     end_ms: int
 
     @property
     def length_ms(self) -> int:
-        """The length of the gap."""
+        """Return the length of the gap in milliseconds."""
         return self.end_ms - self.start_ms
 
 
 class ObservedTimeItem(NamedTuple):
-    """Leaders have lived through the log's time up to ``until_ms``, except for these gaps (swoosh/observed_time.py).
+    """Records that leaders have observed the log's time up to ``until_ms``, except for the ``gaps``
+    (swoosh/observed_time.py).
 
-    Leaders write this note only from statechart 7 on, since earlier releases cannot decode it.
+    Leaders write this note only from statechart version 7 on, because earlier releases cannot decode it.
     """
 
     until_ms: int
@@ -136,9 +141,10 @@ def count_item_outcomes(item: Item | Note) -> int:
 
 
 class LogEntry(NamedTuple):
-    """Holds the items of one log entry.
+    """Holds one entry of the Raft log, with its items and notes.
 
-    ``stamp_us`` increases strictly along the log. An entry without items is a barrier.
+    ``stamp_us`` is the leader's time stamp, which increases strictly along the log. An entry without items changes
+    nothing, and serves only as a barrier.
     """
 
     chart_hash: str
@@ -204,8 +210,8 @@ def read_entry_stamp_us(data: bytes) -> int:
 
 
 def measure_item_bytes(item: Item | Note) -> int:
-    """Return the number of bytes that an item takes in an entry, including the results of checks that are stored
-    with it.
+    """Return the number of bytes that ``item`` takes in an encoded log entry, including the results of signature
+    checks that are stored with the item.
     """
     return len(msgpack.packb(_pack_item(item), use_bin_type=True))
 
@@ -231,21 +237,23 @@ def list_item_signers(item: Item) -> list[str]:
     """List the canonical principal that signed each proposal or fact of an item, one per outcome."""
     match item:
         case ProposalItem(sent):
-            return [normalise(_SignerFields.from_json(sent).signer)]
+            return [normalise(_ItemSignerFields.from_json(sent).signer)]
         case SignedBatchItem(signer, _, proposals):
             return [signer] * len(proposals)
         case FactItem(sent):
-            return [normalise(_SignerFields.from_json(sent).provider)]
+            return [normalise(_ItemSignerFields.from_json(sent).provider)]
 
 
-class _SignerFields(msgspec.Struct):
-    """Holds the field that names the signer of a proposal or a fact."""
+class _ItemSignerFields(msgspec.Struct):
+    """Decodes only the field that names the signer of a log item: ``signer`` in a proposal, or ``provider`` in a
+    fact.
+    """
 
     signer: str = ""
     provider: str = ""
 
     @classmethod
-    def from_json(cls, sent: bytes) -> _SignerFields:
+    def from_json(cls, sent: bytes) -> _ItemSignerFields:
         return msgspec.json.decode(sent, type=cls)
 
 

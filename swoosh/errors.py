@@ -17,15 +17,18 @@ import msgspec
 from swoosh.outcome import Code
 
 DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError)
-"""msgspec raises these for bytes of the wrong format, or for a string that is not UTF-8.
+"""Lists the exceptions that msgspec raises for bytes of the wrong format, or for a string that is not UTF-8.
 
-Every process raises them for the same input.
+They depend only on the input, so every node raises the same exception.
 """
 
 DECODE_OR_DEPTH_ERRORS = (*DECODE_ERRORS, RecursionError)
-"""Adds excessive nesting to ``DECODE_ERRORS``, for bytes that others wrote or that may be damaged.
+"""Lists ``DECODE_ERRORS`` and the RecursionError that excessive nesting causes.
 
-The depth limit depends on the process, so code that evaluates log entries must not catch these.
+Use it for bytes that others wrote or that may be damaged.
+
+The depth at which a RecursionError occurs depends on the process, so code that evaluates log entries must not catch
+this tuple.
 """
 
 
@@ -48,7 +51,9 @@ class Malformed(SwooshError):
 
 
 class ChartError(SwooshError):
-    """The chart is invalid, or does not match the code. The message lists every error that was found."""
+    """Reports that a statechart is invalid, or does not match the code. The message lists every error that was
+    found.
+    """
 
 
 class InvariantBroken(SwooshError):
@@ -59,4 +64,7 @@ class InvariantBroken(SwooshError):
 
 
 class CorruptDataError(SwooshError):
-    """Stored bytes do not match their hash, their order or their schema. Such data is never repaired silently."""
+    """Reports that stored bytes do not match their hash, their order or their schema.
+
+    Such data is never repaired silently.
+    """

@@ -29,7 +29,7 @@ Address = Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)]
 Text = Annotated[str, Meta(max_length=limits.TEXT_CHARS_MAX)]
 
 KEPT_MS = 24 * 3_600_000
-"""A fact stays on the board for this long after it can no longer affect a decision."""
+"""Sets how long the cluster keeps a fact after the fact can no longer affect any decision."""
 
 
 class Body(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -188,7 +188,7 @@ _ALLOWED_FIELD_VALUES = {
     ("finding", "severity"): ("low", "medium", "high", "quarantine"),
     ("health", "status"): ("green", "amber", "red"),
 }
-"""Maps a fact's kind and field to the values that guards understand."""
+"""Maps a fact's kind and the name of one of its fields to the values of that field that guards understand."""
 
 
 def decode_fact(sent: bytes) -> SubmittedFact:
@@ -217,9 +217,11 @@ def decode_fact(sent: bytes) -> SubmittedFact:
 
 
 def check_new_fact(fact: SubmittedFact, *, any_severity: bool = False) -> None:
-    """Run the checks that apply only to a new fact, since the log may hold older facts that would fail them.
+    """Check that a newly submitted fact has only values that guards understand.
 
-    ``any_severity`` means that the active chart understands every severity.
+    These checks are separate from decoding, because the log may hold older facts that would fail them.
+
+    ``any_severity`` means that the active statechart understands every severity.
 
     Raises:
         Malformed: the fact has a value that guards would misunderstand.
@@ -249,23 +251,24 @@ class FactBoard:
         self.entries: MerkleMap[StoredFact] = MerkleMap() if entries is None else entries
 
     def get(self, kind: str, subject: str) -> StoredFact | None:
-        """Return the newest fact of this kind and subject, however old.
+        """Return the newest fact of this ``kind`` and ``subject``, even if it has expired, or None if there is none.
 
-        Guards compare its age with the entry's time stamp.
+        Guards check the fact's age themselves, against the time stamp of the log entry.
         """
         return self.entries.get(f"{kind}/{subject}")
 
     def iter_facts_in_same_leaf(self, kind: str, subject: str) -> Iterator[StoredFact]:
-        """Yield the other facts in the same leaf of the Merkle tree.
+        """Yield the other facts that share a leaf of the Merkle tree with the fact of this ``kind`` and ``subject``.
 
-        There are only a few, and they are the same on every node.
+        They are the candidates for removal when that fact arrives, because there are only a few of them, and they are
+        the same on every node.
         """
         return (
             known for key, known in self.entries.iter_leaf_entries(f"{kind}/{subject}") if key != f"{kind}/{subject}"
         )
 
     def without_facts(self, outdated: Iterable[StoredFact]) -> FactBoard:
-        """Return a copy of the board without these facts, all of which must be on it."""
+        """Return a copy of this fact board without the facts in ``outdated``, all of which must be on the board."""
         entries = self.entries
         for known in outdated:
             entries = entries.without(f"{known.kind}/{known.subject}")

@@ -58,9 +58,13 @@ class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     insecure: bool
     created_ms: int
     origin: RestoreOrigin | msgspec.UnsetType = msgspec.UNSET
-    """If this cluster was restored, this identifies the state of the earlier cluster with which it began."""
+    """Identifies, if this cluster was restored from a backup, the earlier cluster and the state with which this
+    cluster began.
+    """
     routes: Literal["legacy"] | msgspec.UnsetType = msgspec.UNSET
-    """Says who serves WHOOSH's callers at first: WHOOSH if it is ``legacy``, or this cluster if it is unset."""
+    """Says who serves WHOOSH's API routes when the cluster starts: the old WHOOSH server if the value is
+    ``legacy``, or this cluster if the value is unset.
+    """
 
 
 class RestoreOrigin(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -100,9 +104,9 @@ def compute_genesis_hash(genesis: Genesis) -> str:
 
 
 def cluster_id(genesis: Genesis) -> str:
-    """Derive the cluster id, which is ``swoosh-`` and the first 32 hex digits of the genesis hash.
+    """Derive the cluster id, which is ``swoosh-`` followed by the first 32 hex digits of the genesis hash.
 
-    Every signature and certificate is bound to it.
+    Every signature and certificate is bound to the cluster id.
     """
     return "swoosh-" + compute_genesis_hash(genesis).removeprefix(HASH_PREFIX)[:_CLUSTER_ID_DIGITS]
 
@@ -158,9 +162,10 @@ def _build_cluster_regions(genesis: Genesis, chart: Chart) -> ClusterRegions:
 
 
 def _build_default_project_regions(genesis: Genesis, chart: Chart) -> ProjectRegions:
-    """Build the regions of the project ``default``, which exists from the start.
+    """Build the initial regions of the project ``default``, which exists from the start.
 
-    In a development cluster its boot is configured too, since there may be no other program to do that.
+    In a development cluster, the project's boot region starts out already configured, because there may be no other
+    program to configure it.
     """
     meta = state.MetaRegion(
         phase="CREATED",

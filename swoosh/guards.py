@@ -1,10 +1,9 @@
-"""Guards that several regions use, and functions that several guards use.
+"""Holds the guards that several regions use, and the functions that several guards use.
 
 A guard is a pure function of a Context. It refuses with a sentence that says what it found and what it needs, and
-passes with one that justifies the transition in its Decision Record (Brief §6). A guard's docstring is its line in
-docs/statechart.md: what it reads, and what it refuses.
-
-Rules of one region live in regions/, not here.
+passes with a sentence that justifies the transition in its Decision Record (Brief §6). A guard's docstring is its line
+in docs/statechart.md, and says what the guard reads and what it refuses. The rules of a single region are in regions/,
+not here.
 """
 
 from __future__ import annotations
@@ -65,9 +64,11 @@ def explain_missing_permission(transition: Transition, roles: tuple[str, ...], *
 
 
 def _satisfies_required_role(roles: tuple[str, ...], entry: str, region: str) -> bool:
-    """Return whether the roles satisfy one entry of a transition's ``by``.
+    """Return whether a signer with ``roles`` satisfies ``entry``, one of the roles that may sign a transition of
+    ``region``.
 
-    ``proposer:<region>`` counts as ``proposer``, and ``x:*`` as any ``x:y``.
+    The role ``proposer:<region>`` satisfies the entry ``proposer``, and a wildcard role ``x:*`` satisfies any entry
+    ``x:y``.
     """
     if entry == "proposer":
         entry = f"proposer:{region}"
@@ -99,9 +100,10 @@ def holds(identity: Identity | None, role: str, project: str) -> bool:
 
 
 def is_revoked(c: Context, principal: str) -> bool:
-    """Return whether the principal was registered and then revoked.
+    """Return whether ``principal`` was registered and then revoked.
 
-    One that was never registered is not revoked, since a node may have reported it.
+    A principal that was never registered does not count as revoked, because it may be an agent without a key that a
+    node has reported.
     """
     identity = c.registry.cluster.identities.entries.get(principal)
     return identity is not None and identity.revoked
@@ -162,12 +164,10 @@ def hashes_match(c: Context) -> Verdict:
 
 
 def is_blocking_severity(severity: str) -> bool:
-    """Return whether a finding of this severity blocks a project.
+    """Return whether a scanner's finding with this ``severity`` blocks a project.
 
-    That applies to high, critical, and a policy's verdict quarantine.
-
-    Scanners use severities of their own. Those below high are known, and any other, such as ``error`` or ``blocker``,
-    counts as blocking.
+    The severities high, critical and quarantine block. Scanners also use severities of their own, so only the known
+    severities below high do not block. Any unknown severity, such as ``error`` or ``blocker``, blocks.
     """
     return severity.strip().lower() not in _MINOR_SEVERITIES
 
@@ -181,9 +181,10 @@ def supports_any_severity(chart: Chart) -> bool:
 
 
 def is_finding_released(policy: Policy, rule: str, location: str, value_hash: str) -> bool:
-    """Return whether a policy signer has released this finding, or the policy allows it.
+    """Return whether a secret scanner's finding may be ignored, because a policy signer has released it from quarantine
+    or the project's policy allows it.
 
-    Findings match by rule and value, or by rule and location if there is no value.
+    Findings are matched by ``rule`` and ``value_hash``, or by ``rule`` and ``location`` if ``value_hash`` is empty.
     """
     return any(
         each.rule == rule and (each.value_hash == value_hash if value_hash else location and each.location == location)
@@ -192,7 +193,9 @@ def is_finding_released(policy: Policy, rule: str, location: str, value_hash: st
 
 
 def find_pending_asset(environment: EnvironmentRegion) -> str | None:
-    """Return the name of an asset whose request is still awaiting a response, or None."""
+    """Return the name of an asset whose provisioning or removal has been requested but not yet confirmed, or None
+    if there is none.
+    """
     moving = (name for name, asset in environment.assets.items() if asset.state in ("REQUESTED", "REVERTING"))
     return min(moving, default=None)
 

@@ -62,9 +62,9 @@ def hash_entries(entries: Mapping[str, Any]) -> str:
 
 
 def digest_bytes(data: bytes) -> bytes:
-    """Compute the plain SHA-256 of the data.
+    """Compute the plain SHA-256 of ``data``, as raw bytes.
 
-    Use it only to recognise bytes that were seen before, and not as an address.
+    Use the result only to recognise bytes that were seen before, and not to address content.
     """
     return sha256(data).digest()
 
@@ -94,7 +94,10 @@ def is_commit(text: str) -> bool:
 
 
 def refers_to_result(named: str, result: str) -> bool:
-    """Return whether ``named`` refers to this result. For a commit, the first digits are enough, as in git."""
+    """Return whether the text ``named`` refers to ``result``, a submission's commit or evidence.
+
+    A commit may be abbreviated to its first digits, as in git.
+    """
     return named == result or (len(named) >= COMMIT_DIGITS_MIN and is_commit(result) and result.startswith(named))
 
 

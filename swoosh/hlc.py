@@ -76,7 +76,7 @@ def format_timestamp(ms: int) -> str:
 def duration_text(ms: int) -> str:
     """Format a duration for people, rounded up to one unit, such as ``850 ms``, ``20 s`` or ``3 h``.
 
-    The text is never part of a stored record.
+    The text is meant for messages only, and is never part of a stored record.
     """
     for unit, unit_ms, below in (("ms", 1, 1_000), ("s", 1_000, 120), ("min", 60_000, 120), ("h", 3_600_000, 48)):
         if (count := -(-ms // unit_ms)) < below:

@@ -60,9 +60,9 @@ def advance_ledger_digest(ledger_digest: str, idem_key: str, entry: LedgerEntry)
 def build_duplicate_outcome(
     entry: LedgerEntry, project: str, idem_key: str, *, quarantined: bool, guard_outcomes: tuple[GuardOutcome, ...] = ()
 ) -> Accepted:
-    """Build the outcome for a key that was already applied.
+    """Build the outcome for a repeated proposal, whose idempotency key has the ledger ``entry``.
 
-    It has the hashes of the original record, and not those of HEAD.
+    The outcome has the state hashes from the time of the original proposal, and not the project's current state hash.
     """
     return Accepted(
         project=project,

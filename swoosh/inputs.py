@@ -33,10 +33,12 @@ def is_printable(text: str) -> bool:
 
 
 def check_names(what: str, *names: str) -> None:
-    """Check names of roles, tasks, assets and tools, which become keys: 1 to 128 printable ASCII characters, no space.
+    """Check that each of ``names`` has 1 to 128 printable ASCII characters and no space.
+
+    Names of roles, tasks, assets and tools need this form, because they become keys in the state.
 
     Raises:
-        ValueError: naming the first invalid one.
+        ValueError: a name is invalid. The message names the field ``what`` and the first invalid name.
     """
     for name in names:
         if not (0 < len(name) <= limits.NAME_CHARS_MAX and is_printable(name)):
@@ -46,10 +48,10 @@ def check_names(what: str, *names: str) -> None:
 
 
 def check_distinct(what: str, names: tuple[str, ...]) -> None:
-    """Check that no name is listed twice.
+    """Check that no name occurs twice in ``names``.
 
     Raises:
-        ValueError: naming the first duplicate.
+        ValueError: a name occurs twice. The message names the field ``what`` and the first duplicate.
     """
     if len(set(names)) != len(names):
         twice = next(name for name, times in Counter(names).items() if times > 1)
@@ -57,10 +59,12 @@ def check_distinct(what: str, names: tuple[str, ...]) -> None:
 
 
 def check_hashes(what: str, *hashes: str) -> None:
-    """Check hashes. They are stored as sent, so only the form ``sha256-<64 lower-case hex>`` is allowed.
+    """Check that each of ``hashes`` has the form ``sha256-<64 lower-case hex>``.
+
+    No other spelling is allowed, because hashes are stored as they were sent.
 
     Raises:
-        ValueError: naming the first invalid one.
+        ValueError: a hash is invalid. The message names the field ``what`` and the first invalid hash.
     """
     for text in hashes:
         if not (text.startswith(HASH_PREFIX) and is_hex(text.removeprefix(HASH_PREFIX), 64)):
@@ -68,10 +72,10 @@ def check_hashes(what: str, *hashes: str) -> None:
 
 
 def check_member(what: str, text: str, kind: type[StrEnum]) -> None:
-    """Check that a text is a value of an enum.
+    """Check that ``text`` is a value of the enum ``kind``.
 
     Raises:
-        ValueError: listing the values.
+        ValueError: the text is no such value. The message names the field ``what`` and lists the allowed values.
     """
     if text not in tuple(kind):
         raise ValueError(f"{what}: expected one of {', '.join(kind)}, got {text[:40]!r}")
@@ -83,19 +87,19 @@ class Inputs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @inputs
 class Nothing(Inputs, frozen=True):
-    """``{}``, or no inputs at all."""
+    """Stands for a transition without inputs. Send ``{}``, or leave the inputs out."""
 
 
 @inputs
 class Reason(Inputs, frozen=True):
-    """The reason, as a sentence for later readers."""
+    """Gives the reason for the transition, as a sentence for later readers."""
 
     reason: Text
 
 
 @inputs
 class Content(Inputs, frozen=True):
-    """The hash of a content version."""
+    """Names a version of the project's content by its hash."""
 
     content_hash: str
 
@@ -105,7 +109,7 @@ class Content(Inputs, frozen=True):
 
 @inputs
 class Agreement(Inputs, frozen=True):
-    """The hashes of content, council and environment that a plan is based on."""
+    """Gives the hashes of the content, the council's members and the environment that a plan is based on."""
 
     content_hash: str
     member_set_hash: str
@@ -118,18 +122,21 @@ class Agreement(Inputs, frozen=True):
 
 
 class Formation(Inputs, frozen=True):
-    """Tells the cluster to form the council: the roles that may stay open, and until when it asks agents (milliseconds
-    since 1970, 0 for no end)."""
+    """Tells the cluster to form a project's council.
+
+    ``optional_roles`` are the roles that may stay unclaimed. The cluster asks agents to claim roles until ``until_ms``
+    (milliseconds since 1970), or endlessly if that is 0.
+    """
 
     optional_roles: Annotated[tuple[str, ...], Meta(max_length=limits.ROLES_MAX)] = ()
     until_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)] = 0
 
     def check_beside(self, what: str, roles: tuple[str, ...]) -> None:
-        """Check that optional roles are valid names, that none is also a planned role, and that there are not too many
-        in all.
+        """Check the optional roles against the council's required ``roles``: all optional roles are valid names, no
+        role occurs twice, and there are not too many roles in total.
 
         Raises:
-            ValueError: the first fault.
+            ValueError: a check fails. The message describes the first problem.
         """
         check_names("formation.optional_roles", *self.optional_roles)
         check_distinct(f"{what} and formation.optional_roles", (*roles, *self.optional_roles))
@@ -138,7 +145,7 @@ class Formation(Inputs, frozen=True):
 
     @property
     def kept(self) -> state.Formation:
-        """Return the formation in the form that the state stores."""
+        """Convert these inputs for forming a council to the ``Formation`` that the state stores."""
         return state.Formation(tuple(sorted(self.optional_roles)), self.until_ms)
 
 
@@ -152,14 +159,18 @@ class RoleDescriptionInput(Inputs, frozen=True):
 
 
 class DescribedFormation(Formation, frozen=True):
-    """Tells the cluster to form the council: the roles that may stay open, until when it asks agents (milliseconds
-    since 1970, 0 for no end), and what it tells them about the project and the roles."""
+    """Tells the cluster to form a project's council, as ``Formation`` does, and also gives the project's name and
+    the descriptions of the roles, which the cluster sends to agents.
+    """
 
     project_name: OptionalText = ""
     descriptions: Annotated[tuple[RoleDescriptionInput, ...], Meta(max_length=limits.ROLES_MAX)] = ()
 
     def check_beside(self, what: str, roles: tuple[str, ...]) -> None:
-        """Also check that only the council's roles are described, each at most once."""
+        """Check the optional roles against the required ``roles``, as the base class does.
+
+        Also check that each description is for a role of the council, and that no role is described twice.
+        """
         super().check_beside(what, roles)
         described = tuple(each.role for each in self.descriptions)
         check_distinct("formation.descriptions", described)
@@ -180,7 +191,7 @@ class DescribedFormation(Formation, frozen=True):
 
 @inputs
 class RoleName(Inputs, frozen=True):
-    """One role of the council."""
+    """Names one role of the council."""
 
     role: str
 
@@ -190,7 +201,7 @@ class RoleName(Inputs, frozen=True):
 
 @inputs
 class TaskName(Inputs, frozen=True):
-    """One task of the plan."""
+    """Names one task of the council's plan."""
 
     task: str
 

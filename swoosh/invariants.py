@@ -42,11 +42,11 @@ size.
 
 
 def check_changed_regions(transition: Transition, changed: Mapping[str, Any]) -> None:
-    """Check that an effect changes only its own region and those that the chart lists under ``also``, unless the
-    transition erases.
+    """Check that the effect of ``transition`` has ``changed`` only the transition's own region and the regions that the
+    chart lists under ``also``. A transition that erases a project may change any region.
 
     Raises:
-        InvariantBroken: it changes other regions, which the message names.
+        InvariantBroken: the effect has changed other regions, which the message names.
     """
     outside = set(changed) - {transition.region, *transition.also}
     if outside and not transition.erases:
@@ -57,7 +57,7 @@ def check(transition: Transition, before: Regions, after: Regions) -> None:
     """Check every invariant against the states before and after an accepted transition.
 
     Raises:
-        InvariantBroken: one does not hold. The message names the first such invariant, and the values.
+        InvariantBroken: an invariant does not hold. The message names the first such invariant, and the values.
     """
     for fault in _find_invariant_violations(transition, before, after):
         raise InvariantBroken(f"{transition.name}: {fault}")
@@ -138,8 +138,9 @@ def _check_collection_sizes(before: ProjectRegions, after: ProjectRegions) -> It
 
 
 def _check_task_limit(before: Tasks, after: Tasks) -> Iterator[str]:
-    """Report added tasks that exceed the limit. Finished tasks do not count, and they may be reopened on a full
-    board.
+    """Yield a violation if a transition has added tasks to the board beyond the limit on unfinished tasks.
+
+    Finished tasks do not count toward the limit. Reopening a finished task is no violation, even on a full board.
     """
     has_grown = len(after.entries) > max(len(before.entries), limits.TASKS_MAX)
     if has_grown and after.count_against_limit > limits.TASKS_MAX:

@@ -20,7 +20,10 @@ from swoosh.regions.registry import CLOCK_ACCEPTANCE_FLAG
 CLOCK_ACCEPTED_TRANSITION = "CLOCK_ACCEPTED"
 _FIRST_TRANSITION, _FIRST_FLAG, _ON = "FLAG_SET", "bypass", "on"
 TOLERATED_LEAD_US = 2_000_000
-"""If the log's time is less than this far ahead, the leader only waits, because real time will soon catch up."""
+"""Sets how far the log's time may be ahead of the leader's wall clock before the clocks need an admin's acceptance.
+
+Within this lead, the leader only waits for real time to catch up.
+"""
 CATCH_UP_MARGIN_MS = 5_000
 
 
@@ -33,19 +36,22 @@ def compute_entry_time_us(machine: Machine, wall_us: int) -> int:
 
 
 def is_clock_acceptance_active(machine: Machine, wall_us: int) -> bool:
-    """Return whether an admin has accepted the clocks, and real time has not caught up yet.
+    """Return whether an admin's acceptance of the nodes' clocks is in effect, which lasts until real time has caught up
+    with the log's time.
 
-    An acceptance that was given while the clocks were wrong does not count once they are right, because the log's time
-    would stand still until it ends.
+    An acceptance that was given while the clocks were still wrong stops counting once they are right, because the log's
+    time would otherwise stand still until the acceptance ends.
     """
     meeting_us = _get_catch_up_time_us(machine)
     return wall_us < meeting_us and machine.position.stamp_us <= (wall_us + meeting_us) // 2 + TOLERATED_LEAD_US
 
 
 def build_clock_acceptance(chart: Chart, wall_ms: int, ahead_ms: int) -> tuple[str, dict[str, Any]]:
-    """Return the transition and the inputs with which an admin accepts the clocks.
+    """Return the transition and the inputs with which an admin accepts the nodes' clocks, although the log's time is
+    ``ahead_ms`` ahead of them.
 
-    At half speed, a log that is ``ahead_ms`` ahead meets real time after twice that long.
+    The log's time then runs at half speed, so the acceptance lasts for twice ``ahead_ms``, until real time has caught
+    up.
     """
     until_ms = wall_ms + 2 * max(0, ahead_ms) + CATCH_UP_MARGIN_MS
     if has_clock_accepted_transition(chart):
@@ -54,7 +60,9 @@ def build_clock_acceptance(chart: Chart, wall_ms: int, ahead_ms: int) -> tuple[s
 
 
 def is_clock_acceptance(chart: Chart, project: str, transition: str, inputs: object) -> bool:
-    """Return whether this proposal is an admin's acceptance of the clocks."""
+    """Return whether a proposal of ``transition`` with these ``inputs`` is the one by which an admin accepts the
+    nodes' clocks while the log's time is ahead of them.
+    """
     if has_clock_accepted_transition(chart):
         return (project, transition) == (CLUSTER, CLOCK_ACCEPTED_TRANSITION)
     named = isinstance(inputs, dict) and (inputs.get("name"), inputs.get("value")) == (_FIRST_FLAG, _ON)
@@ -68,5 +76,8 @@ def _get_catch_up_time_us(machine: Machine) -> int:
 
 
 def has_clock_accepted_transition(chart: Chart) -> bool:
-    """Return whether the chart has CLOCK_ACCEPTED, in which case the flag `bypass` has nothing to do with clocks."""
+    """Return whether ``chart`` has the transition CLOCK_ACCEPTED.
+
+    Only the first statechart lacks it, and uses the flag `bypass` to accept clocks instead.
+    """
     return CLOCK_ACCEPTED_TRANSITION in chart.cluster.transitions

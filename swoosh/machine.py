@@ -41,21 +41,25 @@ from swoosh.proposal import CLUSTER, PREVIOUS_STATE_REF, NormalizedProposal
 from swoosh.reducer import AppliedTransition, Place, reduce
 from swoosh.retention import RecordRemoval
 from swoosh.state import Project, Row
-from swoosh.submission import SubmissionRecord
+from swoosh.submission import SlurpSubmissionRecord
 from swoosh.wal import WalRecord
 
 FATAL_ERRORS = (MemoryError, RecursionError, OSError, SystemError, CorruptDataError)
-"""These exceptions indicate a failure of this process or its store, and not a bad proposal."""
+"""Lists the exceptions that indicate a failure of this process or its store, and not a bad proposal.
+
+They are never turned into refusals.
+"""
 UNHASHED_PROJECTS_MAX = 256
-"""Once this many projects have changed, their heads are added to the Merkle tree, so that computing the hash never
-takes long.
+"""Limits how many projects may have changed before their hashes are updated in the Merkle tree of all projects, so
+that computing the cluster hash never takes long.
 """
 
 
 class Position(msgspec.Struct, frozen=True):
-    """Identifies the last applied entry.
+    """Identifies the last log entry that the state machine has applied.
 
-    ``stamp_us`` is the newest leader time stamp, since a Raft no-op advances only the index.
+    ``stamp_us`` is the newest leader time stamp so far. It may be from an earlier entry, because Raft's no-op entries
+    have no time stamp.
     """
 
     index: int
@@ -72,7 +76,10 @@ class ProjectHeadHashes(NamedTuple):
 
 
 class StateSource(Protocol):
-    """Provides the stored state that a Machine reads. Everything that it returns is as of ``position``."""
+    """Provides the stored state that a Machine reads.
+
+    Every method returns data as of the log entry that ``position`` identifies.
+    """
 
     def position(self) -> Position: ...
 
@@ -100,7 +107,7 @@ class Applied(NamedTuple):
     ledger: tuple[tuple[str, str, LedgerEntry], ...] = ()
     records: tuple[tuple[WalRecord, bytes], ...] = ()
     decisions: tuple[tuple[DecisionRecord, bytes], ...] = ()
-    submissions: tuple[tuple[int, SubmissionRecord], ...] = ()
+    submissions: tuple[tuple[int, SlurpSubmissionRecord], ...] = ()
     facts: tuple[StoredFact, ...] = ()
     forgotten: tuple[StoredFact, ...] = ()
     notes: tuple[Note, ...] = ()
@@ -108,7 +115,10 @@ class Applied(NamedTuple):
 
 
 class StateOverlay:
-    """Holds the changes of one entry on top of the state below it. Later proposals are evaluated on this view."""
+    """Holds the changes that one log entry makes, as a layer on top of the committed state or of another overlay.
+
+    Later proposals are evaluated on the combined state.
+    """
 
     def __init__(self, below: Machine | StateOverlay, chart: Chart) -> None:
         self._below = below
@@ -129,7 +139,10 @@ class StateOverlay:
         return self._registry
 
     def rebase_onto(self, below: Machine) -> None:
-        """Use ``below`` as the underlying state, after it has absorbed the previous overlay."""
+        """Put this overlay directly on the committed state ``below``.
+
+        Call this once the overlay beneath has been committed to that state.
+        """
         self._below = below
 
     def project(self, project_id: str) -> Project | None:
@@ -154,8 +167,9 @@ class StateOverlay:
                 return (self._evaluate_fact(place, item),)
 
     def attach_field_changes(self, outcomes: Iterable[ItemOutcome]) -> tuple[ItemOutcome, ...]:
-        """Return the outcomes of this overlay's items, and add to each newly accepted one the fields that it would
-        change.
+        """Return the ``outcomes`` of this overlay's items for a dry run.
+
+        Each newly accepted outcome gets a list of the fields that its proposal would change.
         """
         results: list[ItemOutcome] = []
         latest_projects: dict[str, Project] = {}
@@ -174,7 +188,7 @@ class StateOverlay:
         return tuple(results)
 
     def merge_overlay(self, above: StateOverlay) -> None:
-        """Merge the changes of the overlay above into this one."""
+        """Merge the changes of ``above``, an overlay on top of this overlay, into this overlay."""
         self.projects.update(above.projects)
         self.entries.update(above.entries)
         self.steps += above.steps
@@ -183,7 +197,7 @@ class StateOverlay:
         self._registry = above.registry
 
     def build_applied(self, position: Position, outcomes: Iterable[ItemOutcome]) -> Applied:
-        """Collect the changes of this overlay as rows and records."""
+        """Convert this overlay's changes to an ``Applied``, which holds the rows and records to write to the store."""
         changes = [(self._below.project(project_id), after) for project_id, after in self.projects.items()]
         rows = [row for before, after in changes for row in state.iter_changed_rows(before, after)]
         board = self._registry.facts
@@ -253,7 +267,10 @@ class StateOverlay:
             self._drop_project_facts(step.project.id)
 
     def _drop_project_facts(self, project_id: str) -> None:
-        """Remove the project's health fact, which is the only kind of fact whose subject is a project."""
+        """Remove the facts about an erased project.
+
+        That is only its health fact, because no other kind of fact has a project as its subject.
+        """
         board = self._registry.facts
         if known := board.get("health", project_id):
             self.forgotten.append(known)
@@ -280,11 +297,12 @@ class StateOverlay:
         return FactAccepted(known.kind, known.subject, known.digest, place.index)
 
     def _find_outdated_facts(self, place: Place, fact: facts.SubmittedFact) -> list[StoredFact]:
-        """Find the outdated facts to remove when this fact arrives.
+        """Return the outdated stored facts to remove when the new ``fact`` arrives.
 
-        Only the few in the same leaf are checked, which is enough to keep the board small when agents come and go under
-        new names. A fact is removed only when it is too old to be accepted again. A license fact stays until the
-        authority sends another, and the one about an earlier cluster counts until the restored cluster has its own.
+        Only the few facts in the same leaf of the Merkle tree are checked. That is enough to keep the number of facts
+        small when agents come and go under new names. A fact is removed only when it is too old to be accepted again.
+        If the statechart keeps license facts, they are never removed: a license fact stays until the authority sends
+        another, and an earlier cluster's license fact counts until the restored cluster has its own.
         """
         registry, now_ms = self._registry, place.stamp_us // 1000
         kept = "license" if self.chart.keeps_license_facts else None
@@ -316,9 +334,9 @@ class StateOverlay:
 
 
 class SpeculativeResult(msgspec.Struct, frozen=True):
-    """Holds the result of an entry that was evaluated on uncommitted state.
+    """Holds the result of a log entry that the leader has evaluated before the entry was committed.
 
-    ``digest`` is the digest of the entry's bytes.
+    ``digest`` is the hash of the entry's bytes, by which the result is matched to the committed entry.
     """
 
     index: int
@@ -343,14 +361,18 @@ class PendingEntries:
         return StateOverlay(below, self._machine.chart_of(below.registry))
 
     def push(self, place: Place, data: bytes, layer: StateOverlay, outcomes: Iterable[ItemOutcome]) -> None:
-        """Keep the result of an entry that is now being appended to the log."""
+        """Add the overlay ``layer`` and the ``outcomes`` of a log entry that the leader is now appending, so that
+        they can be reused when the entry is committed.
+        """
         applied = layer.build_applied(Position(place.index, place.term, place.stamp_us), outcomes)
         self._speculations.append(SpeculativeResult(place.index, place.term, digest_bytes(data), layer, applied))
 
     def pop_matching_result(self, index: int, term: int, data: bytes) -> SpeculativeResult | None:
-        """Remove and return the result for exactly this entry on exactly this state.
+        """Remove and return the oldest pending result if it belongs to the committed log entry with this ``index``,
+        ``term`` and ``data``.
 
-        If there is none, discard all pending results and return None.
+        Otherwise discard all pending results, because they are based on entries that were not committed, and return
+        None.
         """
         if self._speculations:
             oldest = self._speculations.popleft()
@@ -413,16 +435,17 @@ class Machine:
         return self.chart_of(self._registry)
 
     def chart_of(self, registry: SharedRegistry) -> Chart:
-        """Return the chart that is active in the given registry, or this build's own chart if the build lacks that
-        one.
+        """Return the statechart that ``registry`` names as active.
+
+        If this build lacks that statechart, return the build's own statechart.
         """
         return self.build.find_by_hash(registry.cluster.chart.chart_hash) or self.build
 
     @property
     def lacking(self) -> str | None:
-        """Return the hash of the active chart if this build lacks it, and otherwise None.
+        """Return the hash of the active statechart if this build lacks that statechart, and otherwise None.
 
-        Without that chart, no entry can be applied.
+        A build that lacks the active statechart cannot apply any log entry.
         """
         in_force = self._registry.cluster.chart.chart_hash
         return in_force if self.build.find_by_hash(in_force) is None else None
@@ -449,17 +472,20 @@ class Machine:
         return list(self._ids)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
-        """Return the ledger entry of an idempotency key, or None.
+        """Return the ledger entry of an idempotency key in a project, or None if the key has not been used.
 
-        It is as of ``position``, provided that the caller commits each Applied in turn.
+        The entry is read from the store, so it is current only if the caller has written the result of each ``apply``
+        to the store.
         """
         return self._source.ledger(project_id, idem_key)
 
     def apply(self, index: int, term: int, data: bytes | None) -> Applied:
-        """Apply the entry at ``index``; ``data`` None is a Raft no-op. Any bytes give an Applied.
+        """Apply the log entry ``data`` at ``index``, and return its changes.
+
+        ``data`` is None for a Raft no-op. Even malformed bytes give a result instead of an exception.
 
         Raises:
-            ChartError: this build lacks the chart that must judge the entry.
+            ChartError: this build lacks the statechart with which the entry must be evaluated.
         """
         if data is None:
             self.position = Position(index, term, self.position.stamp_us)
@@ -604,7 +630,7 @@ class MemorySource:
                 held[path] = data
 
 
-def _derive_submissions(steps: Iterable[AppliedTransition]) -> Iterator[tuple[int, SubmissionRecord]]:
+def _derive_submissions(steps: Iterable[AppliedTransition]) -> Iterator[tuple[int, SlurpSubmissionRecord]]:
     for step in steps:
         submitted = submission.derive_submission_record(step.record, step.decision.dr_id, step.project)
         if submitted is not None:
@@ -616,9 +642,10 @@ def _build_refusal(code: Code, reason: str) -> Refused:
 
 
 def _build_internal_refusal(sent: NormalizedProposal, error: Exception) -> Refused:
-    """Build the refusal for a bug or a broken invariant.
+    """Build the INTERNAL refusal for a proposal whose evaluation raised ``error``, because of a bug or a broken
+    invariant.
 
-    Its text is the same on every node, because replicas compare outcomes.
+    The refusal's text must be the same on every node, because replicas compare outcomes.
     """
     what = str(error) if isinstance(error, InvariantBroken) else type(error).__name__
     return Refused(Code.INTERNAL, (what,), sent.project, sent.transition, sent.idem_key)

@@ -134,9 +134,10 @@ class MerkleMap(Mapping[str, V], Generic[V]):
         yield from _diff_nodes(older._node, self._node)
 
     def iter_leaf_entries(self, key: str) -> Iterator[tuple[str, V]]:
-        """Yield the entries in the leaf of ``key``, including its own.
+        """Yield the keys and values in the Merkle tree's leaf in which ``key`` belongs, including ``key`` itself if it
+        is present.
 
-        There are at most ``LEAF_ENTRIES_MAX``, and they are the same in every equal map.
+        A leaf has at most ``LEAF_ENTRIES_MAX`` entries, and equal maps have the same leaves.
         """
         entries = self._find_leaf(key).entries
         yield from ((name, entries[name].value) for name in sorted(entries))
@@ -150,15 +151,20 @@ class MerkleMap(Mapping[str, V], Generic[V]):
             yield from ((key, leaf.entries[key].value) for key in sorted(leaf.entries))
 
     def count(self, test: Callable[[V], bool]) -> int:
-        """Count the values that pass the test, which must be a pure function defined at the top level of a module.
+        """Count the values for which ``test`` returns True.
 
-        Each node caches its count, as it does its hash. So only the first call looks at all entries. A later call, even
-        on a map derived from this one, looks only at the paths that have changed.
+        ``test`` must be a pure function defined at the top level of a module, because it serves as a cache key.
+
+        Each node of the tree caches its count, so only the first call looks at all entries. A later call, even on a map
+        derived from this map, looks only at the paths that have changed.
         """
         return self._node.count(test)
 
     def iter_matching(self, test: Callable[[V], bool]) -> Iterator[tuple[str, V]]:
-        """Yield the entries whose value passes the test. It uses ``count`` to skip branches that have none."""
+        """Yield the keys and values for which ``test`` returns True.
+
+        Branches without such a value are skipped, using the counts that ``count`` caches.
+        """
         return _iter_matching_entries(self._node, test)
 
     def __getitem__(self, key: str) -> V:

@@ -76,13 +76,14 @@ CLUSTER_CONDITION_CODES = frozenset(
         *(Code.HALTED, Code.STALE_READ, Code.OUTCOME_UNKNOWN),
     }
 )
-"""These codes are about the condition of the cluster, and not about the request."""
+"""Lists the refusal codes that describe the condition of the cluster, and not a problem of the request."""
 
 
 CONCLUSIVE_REFUSAL_CODES = frozenset({Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE, Code.IDEM_KEY_REUSED})
-"""These refusals also rule out every earlier attempt with the same key: HEAD or the last HLC has moved past all of
-them, or the key belongs to another operation. Any other refusal depends on facts and time, so a delayed earlier
-attempt may still be accepted.
+"""Lists the refusal codes which prove that no earlier attempt with the same idempotency key can still be applied.
+
+With these codes, the project's state hash or last HLC has moved past all earlier attempts, or the key belongs to
+another operation. Any other refusal depends on facts and time, so a delayed earlier attempt may still be accepted.
 """
 
 
@@ -211,9 +212,9 @@ class GuardOutcome(msgspec.Struct, frozen=True):
 
 
 class FieldChange(msgspec.Struct, frozen=True):
-    """Describes the change that a transition makes to one field, under its served name.
+    """Describes the change that a transition makes to one field of the state.
 
-    None stands for a missing value.
+    ``path`` names the field as ``GET /state`` does. A ``before`` or ``after`` of None stands for a missing value.
     """
 
     path: str
@@ -222,10 +223,11 @@ class FieldChange(msgspec.Struct, frozen=True):
 
 
 class Accepted(msgspec.Struct, frozen=True, tag=True):
-    """The transition is (or, on pending state, would be) applied.
+    """Reports that a proposal's transition was applied, or in a dry run that it would be applied.
 
-    ``duplicate`` says that the record below was written by an earlier proposal with the same key and intent.
-    ``changes`` is for dry runs: it lists what the transition would change, field by field.
+    ``duplicate`` says that an earlier proposal with the same idempotency key and intent was applied, and that the other
+    fields describe that proposal. ``changes`` is set only for dry runs, and lists the fields that the transition would
+    change.
     """
 
     project: str
@@ -275,7 +277,7 @@ class Refused(msgspec.Struct, frozen=True, tag=True):
 
 
 class FactAccepted(msgspec.Struct, frozen=True, tag=True):
-    """The fact is now the newest of its kind and subject; guards cite it by ``digest``."""
+    """Reports that a fact was stored as the newest of its kind and subject. Guards cite the fact by ``digest``."""
 
     kind: str
     subject: str
@@ -293,7 +295,11 @@ RETRY_AFTER_SECONDS = 1
 
 
 class Unavailable(msgspec.Struct, frozen=True, tag=True):
-    """The cluster could not decide. ``retry_after_s`` is a hint in seconds."""
+    """Reports that the cluster could not decide on a proposal.
+
+    ``admitted`` is true if the proposal may still be applied. ``retry_after_s`` suggests how many seconds to wait
+    before a retry.
+    """
 
     code: Code
     admitted: bool
@@ -315,9 +321,11 @@ def build_unknown_outcome(reason: str) -> Unavailable:
 
 
 def adjust_answers_for_retry(answers: Sequence[Answer]) -> list[Answer]:
-    """Adjust the responses to a repeated request whose earlier attempt has an unknown outcome.
+    """Return the ``answers`` to a repeated request, adjusted for the fact that an earlier attempt has an unknown
+    outcome.
 
-    Refusals become unknown outcomes if that attempt may still be applied.
+    Unless every refusal proves that the earlier attempt can no longer be applied, all refusals are replaced with
+    unknown outcomes.
     """
     open_ones = [each for each in answers if isinstance(each, Refused | Unavailable)]
     if all(each.code in CONCLUSIVE_REFUSAL_CODES for each in open_ones):

@@ -17,9 +17,10 @@ from swoosh.state import Project
 
 
 class GuardPreview(NamedTuple):
-    """Holds the predicted result of one guard.
+    """Holds the predicted result of one guard for a transition that nobody has proposed yet.
 
-    ``ok`` is None if it depends on the proposal, and the reasons then say on which part.
+    ``ok`` is None if the result depends on the proposal. ``reasons`` then says on which part of the proposal it
+    depends.
     """
 
     name: str
@@ -30,7 +31,8 @@ class GuardPreview(NamedTuple):
 class NextStep(NamedTuple):
     """Describes a transition that can start from the current phase of its region.
 
-    ``held`` lists the holds or phases that prevent it.
+    ``held`` describes each hold on the project, and each wrong phase of another region, that prevents the transition
+    now.
     """
 
     transition: Transition
@@ -45,7 +47,7 @@ class NextStep(NamedTuple):
 
 
 class _DependsOnProposal(Exception):
-    """A guard asked for something that only a proposal has."""
+    """Signals that a guard under preview has read the signer, inputs or evidence, which only a real proposal has."""
 
 
 class _PlaceholderInputs:
@@ -70,8 +72,8 @@ class _PreviewContext(Context):
 
 
 def iter_next_steps(chart: Chart, project: Project, registry: SharedRegistry, now_us: int) -> Iterator[NextStep]:
-    """Yield the transitions that can start from the current phases, in the order of the chart, with their guards
-    evaluated at ``compute_entry_time_us``.
+    """Yield the transitions that can start from the project's current phases, in the order of the chart, with their
+    guards evaluated at the time ``now_us``.
     """
     for transition in chart.get_statechart(project.id).transitions.values():
         if getattr(project.regions, transition.region).phase in transition.sources:
@@ -128,7 +130,10 @@ def _build_preview_context(
 
 
 def _get_required_window_id(transition: Transition, project: Project, registry: SharedRegistry, now_ms: int) -> str:
-    """Return the window that a proposal must name now. If callers choose their windows, any new name will do."""
+    """Return the id of the time window that a proposal of ``transition`` must name now.
+
+    Return a placeholder if the cluster lets callers choose their own windows, because any new id is then accepted.
+    """
     if transition.window == "reverb":
         return state.as_project(project.regions).execution.active_window_id
     current = windows.find_current_window(registry, now_ms)

@@ -32,7 +32,9 @@ WHOLE_PROJECT = ProjectPart("", "")
 def find_affected_part(
     chart: Chart, transition: Transition, project: Project, inputs: Mapping[str, Any]
 ) -> ProjectPart | None:
-    """Return the part that a transition with these inputs affects. Return None if the chart compares only HEAD."""
+    """Return the part of ``project`` that ``transition`` affects with these ``inputs``: a region, or entries in a
+    region's collection. Return None if the statechart is too old to support hashes of parts.
+    """
     if not chart.supports_part_hashes:
         return None
     region = SERVED_REGION_NAMES[type(project.regions)][transition.region]
@@ -51,10 +53,11 @@ def find_affected_part(
 def match_part_hash(
     chart: Chart, transition: Transition, project: Project, inputs: Mapping[str, Any], head: str
 ) -> ProjectPart | None:
-    """Return the affected part if ``head`` is its current hash, or None if the caller has not seen its current state.
+    """Return the part of ``project`` that ``transition`` affects, if the proposal's state hash ``head`` is that part's
+    current hash. Otherwise return None, which means that the caller has not seen the part's current state.
 
-    ``genesis`` means that the caller has read nothing. That is enough for a transition whose guards check everything
-    that the caller would look at.
+    A ``head`` of ``genesis`` means that the caller has read nothing. That is accepted for a transition marked
+    ``unseen``, whose guards check everything that the caller would look at.
     """
     part = find_affected_part(chart, transition, project, inputs)
     if part is not None and head == GENESIS_STATE_HASH and transition.unseen:

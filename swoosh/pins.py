@@ -40,9 +40,8 @@ class VersionBound(NamedTuple):
 
 
 class ToolPin(NamedTuple):
-    """Holds a parsed pin: the version as written, its bounds if it is a range, and the hash of the tools.
-
-    Each may be empty.
+    """Holds a parsed version pin for a tool server: the version as written, its bounds if it is a range, and the
+    hash of the server's list of tools. Each field may be empty.
     """
 
     version: str

@@ -18,7 +18,7 @@ CANONICAL_PREFIX = "hmmm:pubkey:ed25519:"
 NODE_ROLES = ("node", "provider:*", "elector")
 """Lists the roles that a node's key needs."""
 WHOOSH_CALLER_PREFIX = "whoosh:"
-"""The principal of a caller of WHOOSH's routes begins with this.
+"""Holds the prefix of the principals of callers that use WHOOSH's routes.
 
 Such a caller has no key, so a node signs on its behalf.
 """

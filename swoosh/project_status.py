@@ -1,7 +1,8 @@
-"""Says whether a project is held or degraded, what it waits for, from whom, and what a person can type.
+"""Computes a project's status: whether it is on hold or degraded, what it waits for, who must act, and which command a
+person can run.
 
-Lists, health, the page and the commands all show this one answer. It is derived from the committed state and the time,
-and no rule reads it.
+The list of projects, the health report, the page and the commands all show this same status. It is derived from the
+committed state and the time, and no statechart rule reads it.
 """
 
 from __future__ import annotations
@@ -19,21 +20,27 @@ from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart
 from swoosh.council_description import describe_council
 from swoosh.council_review import CouncilReview
-from swoosh.council_waits import CouncilWaits
+from swoosh.council_waits import CouncilWaitFinder
 from swoosh.proposal import CLUSTER
 from swoosh.regions.license import is_license_active
 from swoosh.settings import REVIEW_OPTIONAL, tidal_schedule
 from swoosh.state import BoardTask, ProjectRegions, Task
-from swoosh.wait_reasons import ResponsibleParty, SuggestedCommand, WaitReason, count_tasks, join_names
+from swoosh.wait_reasons import (
+    ResponsibleParty,
+    SuggestedCommand,
+    WaitReason,
+    format_shortened_name_list,
+    format_task_count,
+)
 
-FIRST_TASKS = "tasks, or a council"
-"""A project that has never been used waits for this."""
+UNUSED_PROJECT_WAIT_TEXT = "tasks, or a council"
+"""Describes what a project waits for while it has neither tasks nor a council."""
 
 
 class ProjectCondition(StrEnum):
     """Says whether a project can continue.
 
-    A degraded project can, and a held one accepts no work until the hold is lifted.
+    A degraded project can continue. A held project accepts no work until the hold is lifted.
     """
 
     RUNNING = "running"
@@ -92,7 +99,11 @@ class _WaitFinder:
         )
 
     def iter_waits(self) -> Iterator[WaitReason]:
-        """Yield the holds if there are any, and otherwise the next steps of the council and the board."""
+        """Yield everything that the project waits for.
+
+        If the project is on hold, yield the reasons for the hold. Otherwise yield the next steps of its council and its
+        board.
+        """
         regions = self._regions
         if holds := list(self._iter_hold_waits()):
             yield from holds
@@ -115,11 +126,11 @@ class _WaitFinder:
         if not has_council and not regions.tasks.entries:
             add = SuggestedCommand("To add a task", self._format_command("task", "add", "Say what should be done"))
             council = SuggestedCommand("To elect a council instead", "swoosh transitions COUNCIL_PROFILES_LOADED")
-            yield WaitReason(FIRST_TASKS, ResponsibleParty.OPERATOR, "TASKS_ADDED", (add, council))
+            yield WaitReason(UNUSED_PROJECT_WAIT_TEXT, ResponsibleParty.OPERATOR, "TASKS_ADDED", (add, council))
 
     def replace_if_window_never_opens(self, awaited: WaitReason) -> WaitReason:
-        """If the tidal schedule never opens the window of the awaited transition, return a wait for a new schedule
-        instead.
+        """Return ``awaited`` unchanged, unless the setting ``tidal_schedule`` never opens the time window of the
+        awaited transition. In that case, return a wait for an admin to set a new schedule.
         """
         transition = self._chart.project.transitions.get(awaited.step or "")
         if transition is None or transition.window is None or self._registry.setting("window_source") != "tidal":
@@ -248,7 +259,7 @@ class _WaitFinder:
         council = self._regions.council
         if open_roles := [role for role in council.planned_roles if role not in council.claims]:
             return WaitReason(
-                f"claims to its open roles: {join_names(open_roles)}",
+                f"claims to its open roles: {format_shortened_name_list(open_roles)}",
                 ResponsibleParty.AGENTS,
                 "COUNCIL_ROLE_CLAIMED",
             )
@@ -291,14 +302,19 @@ class _WaitFinder:
             yield WaitReason("its degraded environment to be healthy again", who, step)
 
     def _list_board_council_waits(self, council: BoardCouncil) -> list[WaitReason]:
-        """Return the waits of a council on the board. Its tools and environment are checked after its trial run."""
+        """Return what a council that works on the task board is waiting for.
+
+        Waits for its tools and environment are included only after its trial run has passed.
+        """
         board, preparations = self._regions.tasks, list(self._iter_ingestion_waits())
         if not council.has_election_begun:
             preparations += self._iter_council_waits()
         elif council.is_elected and council.has_passed_trial(board.rules):
             preparations += [*self._iter_council_waits(), *self._iter_environment_waits()]
         unfinished = (name for name, _ in board.iter_unfinished_tasks())
-        waits = CouncilWaits(self._id, council, board.rules, board.entries, unfinished).list_all(preparations)
+        waits = CouncilWaitFinder(self._id, council, board.rules, board.entries, unfinished).list_wait_reasons(
+            preparations
+        )
         is_degraded = self._regions.environment.phase == "DEGRADED"
         return [each for each in waits if not (is_degraded and each.step in ("EXECUTION_BEGUN", "CYCLE_PLAN_LOCKED"))]
 
@@ -333,7 +349,7 @@ class _WaitFinder:
         if unclaimed:
             step = "EXECUTION_TASK_CLAIMED"
             yield WaitReason(
-                f"claims to {count_tasks(unclaimed)}",
+                f"claims to {format_task_count(unclaimed)}",
                 ResponsibleParty.MEMBERS,
                 step,
                 listing,
@@ -341,7 +357,10 @@ class _WaitFinder:
             )
         if claimed:
             yield WaitReason(
-                f"the results of {count_tasks(claimed)}", ResponsibleParty.MEMBERS, "EXECUTION_TASK_COMPLETED", listing
+                f"the results of {format_task_count(claimed)}",
+                ResponsibleParty.MEMBERS,
+                "EXECUTION_TASK_COMPLETED",
+                listing,
             )
         if not unclaimed and not claimed:
             yield self._describe_helper_wait("its review to begin", "EXECUTION_REVIEW_OPENED")
@@ -354,7 +373,7 @@ class _WaitFinder:
             return self._describe_helper_wait("its reviewed work to be accepted", "EXECUTION_APPROVED")
         if rejected := sum(map(review.is_rejected, undecided)):
             return self._describe_helper_wait(
-                f"the reopening of {count_tasks(rejected, 'rejected')}", "EXECUTION_REVIEW_REJECTED"
+                f"the reopening of {format_task_count(rejected, 'rejected')}", "EXECUTION_REVIEW_REJECTED"
             )
         step = "EXECUTION_APPROVAL_RECORDED"
         has_begun = any(not verdict.by_operator for task in tasks for verdict in task.verdicts.values())
@@ -367,7 +386,7 @@ class _WaitFinder:
                 0, SuggestedCommand("First, an admin activates the new statechart", "swoosh upgrade activate")
             )
         members_can_decide = has_begun and any(review.has_reviewers_left(task) for task in undecided)
-        what = f"verdicts on {count_tasks(len(undecided))}" + (
+        what = f"verdicts on {format_task_count(len(undecided))}" + (
             "" if has_begun else ", which no member has begun to review"
         )
         who = ResponsibleParty.MEMBERS if members_can_decide else ResponsibleParty.OPERATOR
@@ -390,15 +409,17 @@ class _WaitFinder:
         listing = (SuggestedCommand("To see them", self._format_command("tasks")),)
         if count := board.entries.count(_needs_human_decision):
             decide = SuggestedCommand("To go through them", self._format_command("review"))
-            yield WaitReason(f"a decision about {count_tasks(count)}", ResponsibleParty.OPERATOR, None, (decide,))
+            yield WaitReason(f"a decision about {format_task_count(count)}", ResponsibleParty.OPERATOR, None, (decide,))
         for test, what, who, step in _BOARD_WAITS:
             if count := board.entries.count(test):
-                yield WaitReason(what.format(count_tasks(count)), who, step, listing)
+                yield WaitReason(what.format(format_task_count(count)), who, step, listing)
 
     # --- shared -------------------------------------------------------------------------------------------------------
 
     def _describe_helper_wait(self, what: str, step: str) -> WaitReason:
-        """Describe a step that the helper or a worker takes as soon as its window is open."""
+        """Describe the wait for the transition ``step``, which `swoosh helper` or a worker proposes as soon as the
+        transition's time window is open.
+        """
         if opens_in_ms := self._compute_ms_until_window_opens(step):
             return WaitReason(what, ResponsibleParty.CLOCK, step, (), opens_in_ms)
         return WaitReason(
@@ -432,7 +453,7 @@ class _WaitFinder:
     def _compute_ms_until_window_opens(self, step: str) -> int | None:
         window, active = self._chart.project.transitions[step].window, self._regions.execution.active_window_id
         return (
-            (retry_hints.compute_ms_until_open(window, active, self._registry, self._now_ms) or None)
+            (retry_hints.compute_ms_until_window_opens(window, active, self._registry, self._now_ms) or None)
             if window
             else None
         )

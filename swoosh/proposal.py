@@ -25,9 +25,12 @@ FIELD_HEADERS = {
     "hlc": ("X-Swoosh-HLC", "hlc"),
     "window_id": ("X-Swoosh-Window-Id", "window_id"),
 }
-"""Maps each field of a proposal to the HTTP headers that may carry it. Clients send the first one (Brief §13)."""
+"""Maps each field of a proposal that may be sent as an HTTP header to the accepted header names.
+
+Clients send the first name (Brief §13).
+"""
 RESERVED_KEYS = STEWARD_KEY, BREACH_KEY, LEGACY_KEY = ("steward:", "breach:", "legacy:")
-"""The idempotency keys of the nodes' own proposals begin with one of these prefixes."""
+"""Lists the prefixes of idempotency keys that are reserved for the nodes' own proposals."""
 _IDEM_KEY_CHARS = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:@/-")
 _PROJECT_ID_FIRST_CHARS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789")
 _PROJECT_ID_CHARS = _PROJECT_ID_FIRST_CHARS | frozenset("._-")
@@ -131,10 +134,10 @@ def parse_proposal(sent: bytes, trusting: bool) -> NormalizedProposal:
 
 
 def project_id(text: str) -> str:
-    """Check that the text is a project id, which is ``[a-z0-9][a-z0-9._-]{0,63}`` or ``@cluster``, and return it.
+    """Return ``text`` if it is a valid project id, which is ``[a-z0-9][a-z0-9._-]{0,63}`` or ``@cluster``.
 
     Raises:
-        Malformed: it is not.
+        Malformed: the text is not a valid project id.
     """
     fits = (
         0 < len(text) <= limits.PROJECT_ID_CHARS_MAX
@@ -147,10 +150,10 @@ def project_id(text: str) -> str:
 
 
 def validate_idem_key(text: str) -> str:
-    """Check that the text is an idempotency key, which has 1 to 200 of ``[A-Za-z0-9._:@/-]``, and return it.
+    """Return ``text`` if it is a valid idempotency key, which has 1 to 200 characters from ``[A-Za-z0-9._:@/-]``.
 
     Raises:
-        Malformed: it is not.
+        Malformed: the text is not a valid idempotency key.
     """
     if not (0 < len(text) <= limits.IDEM_KEY_CHARS_MAX and _IDEM_KEY_CHARS.issuperset(text)):
         raise Malformed(f"idem_key: expected 1 to 200 of A-Z a-z 0-9 . _ : @ / -, got {text[:80]!r}")

@@ -24,7 +24,7 @@ REELECT_MOTION = "reelect"
 EJECT_MOTION_PREFIX = "eject:"
 
 Motion = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX + len(EJECT_MOTION_PREFIX))]
-"""A motion is ``approve``, ``reelect``, or ``eject:`` followed by a role."""
+"""Names what an elector votes for: ``approve``, ``reelect``, or ``eject:`` followed by a role."""
 Signature = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
 
 # The motion that each transition needs votes for. Votes for another motion do not count.
@@ -63,7 +63,10 @@ class SubmittedVote(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def ballot(self) -> dict[str, str]:
-        """Return the fields that a certificate lists for each elector. The other fields are the same for all votes."""
+        """Return the fields of this vote that a quorum certificate lists for each elector.
+
+        The vote's other fields are the same for all votes in a certificate.
+        """
         return {"voter": self.voter, "vote": self.vote, "signature": self.signature}
 
 

@@ -200,9 +200,11 @@ def _describe_unknown_transition(chart: Chart, proposal: NormalizedProposal) -> 
 
 
 def _is_idem_key_retained(entry: LedgerEntry, project: Project, registry: SharedRegistry) -> bool:
-    """Return whether this ledger entry's key is still remembered.
+    """Return whether the idempotency key of the ledger ``entry`` still counts as used.
 
-    The state alone decides that, however late a store deletes the key's row.
+    It no longer does once the ledger was pruned past the entry, or the entry's record was removed.
+
+    Only the replicated state decides that, so it does not matter when a node's store deletes the key's row.
     """
     removed = retention.get_removed_records(project.regions)
     is_pruned = entry.index < registry.cluster.ledgers.horizons.get(project.id, 0)
@@ -238,10 +240,11 @@ def _answer_repeated_key(
 
 
 def _resolve_expected_state_hash(proposal: NormalizedProposal, project: Project) -> str:
-    """Return the state hash on which a proposal was decided.
+    """Return the state hash on which ``proposal`` was decided, with the placeholder ``genesis`` resolved to the hash of
+    the project's first state.
 
-    ``genesis`` stands for a project's first state. `default` exists from the start, so its first state differs from
-    that of a project that is not created yet.
+    The project `default` exists from the start, so its first state differs from the empty state of a project that is
+    not created yet.
     """
     if proposal.head != GENESIS_STATE_HASH:
         return proposal.head
@@ -251,9 +254,10 @@ def _resolve_expected_state_hash(proposal: NormalizedProposal, project: Project)
 def _match_expected_state(
     chart: Chart, transition: Transition, proposal: NormalizedProposal, project: Project
 ) -> ProjectPart | None:
-    """Return the part on which a proposal was decided, which is the whole project or the part that it affects.
+    """Return the part of the state whose hash ``proposal`` names: either the whole project, or the part that the
+    transition affects.
 
-    Return None if that has changed since.
+    Return None if the proposal's hash matches neither, which means that the proposal is stale.
     """
     if _resolve_expected_state_hash(proposal, project) == project.state_hash:
         return WHOLE_PROJECT
@@ -274,10 +278,12 @@ def _refuse_stale_state(
 def _find_hlc_problem(
     proposal: NormalizedProposal, project: Project, place: Place, registry: SharedRegistry, part: ProjectPart
 ) -> tuple[Code, str] | None:
-    """Return the code and reason if the proposal's HLC is too early, tied or too far ahead, and otherwise None.
+    """Return a refusal code and reason if the proposal's HLC is earlier than the project's last HLC, tied with it, or
+    too far in the future. Otherwise return None.
 
-    Callers that name parts do not wait for each other, so their clocks may differ by as much as one may be ahead of the
-    cluster's. A request that was delayed for longer is still refused.
+    A proposal that names the hash of only a ``part`` may be up to ``max_skew_ms`` earlier than the last HLC, because
+    such callers do not wait for each other and their clocks differ. A request that was delayed for longer is still
+    refused.
     """
     last, allowed = project.regions.hlc_last, registry.setting("max_skew_ms")
     last_hlc = HLC.parse(last.hlc)
@@ -294,9 +300,11 @@ def _find_hlc_problem(
 
 
 def _advance_hlc_if_needed(proposal: NormalizedProposal, project: Project, part: ProjectPart) -> NormalizedProposal:
-    """Give a proposal that names a part the next HLC after the project's last one, unless its own is later.
+    """Return ``proposal`` with an HLC that is later than the project's last HLC, so that the project's transitions stay
+    in order.
 
-    This keeps a project's transitions in order.
+    The HLC is replaced only if it is too early and the proposal names the hash of a ``part`` instead of the whole
+    state.
     """
     last = HLC.parse(project.regions.hlc_last.hlc)
     return (
@@ -305,7 +313,10 @@ def _advance_hlc_if_needed(proposal: NormalizedProposal, project: Project, part:
 
 
 def explain_closed_gate(closed_while: Mapping[str, tuple[str, ...]], project: Project) -> str | None:
-    """Return why the gate is closed, or None if it is open."""
+    """Return why a statechart gate is closed for ``project``, or None if the gate is open.
+
+    ``closed_while`` maps regions to the phases that close the gate.
+    """
     for region, phases in closed_while.items():
         phase = getattr(project.regions, region).phase
         if phase in phases:
@@ -358,8 +369,8 @@ def _select_logged_inputs(transition: Transition, inputs: object) -> dict[str, A
 def build_applied_transition(
     project: Project, record: WalRecord, regions: Regions, region_hashes: dict[str, str], redactions: Sequence[str]
 ) -> AppliedTransition:
-    """Derive the new project, the Decision Record, the ledger entry and the outcome from a project's next WAL
-    record and its regions after that record.
+    """Build the results of applying ``record``, the next WAL record of ``project``: the project's new state, the
+    Decision Record, the ledger entry and the outcome. ``regions`` are the project's regions after the record.
     """
     record_bytes = wal.encode(record)
     record_hash = wal.compute_record_hash(record_bytes)

@@ -16,20 +16,22 @@ from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.state import BoardTask, Goal, PlanOrigin
 
 REMOVED_TASK_TITLE = "(removed)"
-"""A removed task has this title, for programs that show the title without checking ``removed``."""
+"""Holds the title of every task that was removed after the retention period, for programs that show a title without
+checking ``removed``.
+"""
 _REVERT_SOURCE_PATTERN = re.compile(r"revert:[a-z0-9-]+:[0-9a-f]{40,64}")
 _SOURCE_HASH_DIGITS = 16
 _OUTCOME_BY_STATE = {"MERGED": "merged", "DROPPED": "dropped"}
 
 
 def build_removed_task(task: BoardTask) -> BoardTask:
-    """Reduce a finished task to the fields that remain after its removal.
+    """Return a copy of the finished ``task`` with only the fields that remain after the retention period.
 
-    A task that a caller of WHOOSH's routes has completed becomes accepted.
+    A task that a caller of WHOOSH's routes has completed becomes ACCEPTED.
 
-    Its commits stay, since the user may not have taken its work yet, and a rebuilt target must keep that work. Its
-    origin and source stay so that a plan item or an issue can find it. Its authors stay because they decide whether
-    tasks that those agents have added count as a stranger's.
+    The task's commits stay, because the user may not have taken its work yet, and a rebuilt target branch must keep
+    that work. Its origin and source stay, so that a plan item or an issue can find the task. Its authors stay if a
+    stranger may have written the task, because tasks that those agents have added then count as a stranger's too.
     """
     origin, may_be_strangers = task.origin, task.outside or task.added_by or task.part_of
     return BoardTask(
@@ -55,22 +57,30 @@ def build_removed_task(task: BoardTask) -> BoardTask:
 
 
 def _hash_source(source: str) -> str:
-    """Replace a source address with a short hash. Keep the source of a revert, which has only an id and a commit."""
+    """Return a short hash that replaces a removed task's ``source`` address.
+
+    Return the source of a revert task unchanged, because it contains only a task id and a commit.
+    """
     if not source or _REVERT_SOURCE_PATTERN.fullmatch(source):
         return source
     return compute_hex_digest("source", source.encode())[:_SOURCE_HASH_DIGITS]
 
 
 def _collect_agents_with_keys(task: BoardTask) -> dict[str, int]:
-    """Collect the agents with keys that have worked on the task or reviewed it. Only an agent with a key can add
-    tasks.
+    """Collect the principals of the agents that have worked on ``task`` or reviewed it, in the form of the field
+    ``authors``.
+
+    WHOOSH's callers, which have no key, are left out, because only an agent with a key can add tasks.
     """
     agents = {task.owner, *(task.authors or ()), *(each.owner for each in task.attempts or ())}
     return {each: 0 for each in sorted(agents) if each and not each.startswith(WHOOSH_CALLER_PREFIX)}
 
 
-def has_source(task: BoardTask, address: str) -> bool:
-    """Return whether the task comes from this address, whether or not it has been removed."""
+def is_task_from_source(task: BoardTask, address: str) -> bool:
+    """Return whether ``task`` comes from the source ``address``.
+
+    This also works for a removed task, which keeps only a hash of its source.
+    """
     return task.source == (_hash_source(address) if task.removed else address)
 
 
@@ -85,6 +95,6 @@ def describe_removed_task(name: str, task: BoardTask) -> str:
     return f"task {name} was {how} on {format_timestamp(task.since_ms)[:10]}, and removed after the retention period"
 
 
-def describe_refused_change(name: str, task: BoardTask) -> str:
+def describe_removed_task_refusal(name: str, task: BoardTask) -> str:
     """Build the message for someone who tries to change a removed task."""
     return f"{describe_removed_task(name, task)}; for more work, add a task with another id"

@@ -23,12 +23,15 @@ from swoosh.state import SERVED_REGION_NAMES, ClusterRegions, HlcLast, Identity,
 from swoosh.wal import WalRecord
 
 RESTORED_RECORD_NAME = "CLUSTER_RESTORED"
-"""Names the record of a restore. It is not a transition of the chart, so nobody can propose it."""
-RESTORE_INDEX_GAP = 1_000_000_000
-"""A restored cluster skips this many log indexes and terms.
+"""Holds the transition name in the WAL record that marks a cluster's restore from a backup.
 
-The earlier cluster may have continued after the restored state, and callers, watchers and effect receivers know the
-numbers that it used.
+It is not a transition of the statechart, so nobody can propose it.
+"""
+RESTORE_INDEX_GAP = 1_000_000_000
+"""Sets how many log indexes and terms a restored cluster skips.
+
+The earlier cluster may have continued after the backup, and callers, watchers and effect receivers remember the indexes
+and terms that it used. The gap keeps the restored cluster from using these numbers again.
 """
 
 

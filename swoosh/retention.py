@@ -31,7 +31,9 @@ def get_retention_policy(cluster: ClusterRegions, regions: ProjectRegions) -> Re
 
 
 def get_removed_records(regions: Regions) -> RemovedRecords | None:
-    """Return how far the project's records have been removed, or None if all are still there."""
+    """Return the description of the old records that have been removed from a project, or None if the project still
+    has all its records.
+    """
     return regions.retention.removed or None if isinstance(regions, ProjectRegions) else None
 
 

@@ -1,6 +1,7 @@
-"""Computes how long a refused caller should wait: until a window opens, or longer when the tide's pressure is high.
+"""Computes how long a refused caller should wait before retrying: until a time window opens, or longer in the middle of
+a period of the tidal schedule.
 
-These are hints for callers. No guard reads them, so they never decide what is valid (Brief §6).
+These are only hints for callers. No guard reads them, so they never decide what is valid (Brief §6).
 """
 
 from __future__ import annotations
@@ -11,13 +12,15 @@ from swoosh.facts import StoredFact
 _BEAT_PHASES = ("plan", "execute", "review")
 _MS_PER_BEAT_AT_1_MBPM = 60_000 * 1_000
 _WAIT_WITHOUT_BEATS_MS = 10_000
-"""This is the estimated wait if no beat has ever arrived."""
+"""Holds the estimated wait for a time window if no BACKBEAT beat has ever arrived."""
 
 
-def compute_ms_until_open(window_class: str, active: str, board: windows.Board, now_ms: int) -> int | None:
-    """Return the time until transitions of a class are allowed: 0 if they are now, and None if waiting does not help.
+def compute_ms_until_window_opens(window_class: str, active: str, board: windows.Board, now_ms: int) -> int | None:
+    """Return the milliseconds until the time window of ``window_class`` opens: 0 if it is open now, and None if waiting
+    will not open it.
 
-    ``active`` is the window of the project's last work. The time is exact for tides, and an estimate for beats.
+    ``active`` is the id of the window in which the project last worked. The result is exact for a tidal schedule, and
+    an estimate for BACKBEAT.
     """
     source, current = board.setting("window_source"), windows.find_current_window(board, now_ms)
     if window_class == "reverb" and not active:
@@ -27,28 +30,31 @@ def compute_ms_until_open(window_class: str, active: str, board: windows.Board, 
         return 0
     if source == "tidal":
         return windows.compute_ms_until_tide_opens(board.setting("tidal_schedule"), window_class, now_ms)
-    return _estimate_ms_until_beat_phase(window_class == "review", board.fact("beat", windows.BEAT_SUBJECT), now_ms)
+    return _estimate_ms_until_beat_phase(
+        window_class == "review", board.fact("beat", windows.BEAT_FACT_SUBJECT), now_ms
+    )
 
 
 def compute_ms_until_next_window(board: windows.Board, now_ms: int) -> int | None:
-    """Return the time until another window begins, or None if callers choose the windows.
+    """Return the milliseconds until the next time window begins, or None if callers choose the windows.
 
-    A frame does not say when its bar ends, so for beats this is the time until the next beat.
+    With BACKBEAT, return the time until the next beat, because a beat frame does not say when its window ends.
     """
     match board.setting("window_source"):
         case "tidal":
             schedule = board.setting("tidal_schedule")
             return int(schedule["period_ms"] - (now_ms - schedule["origin_ms"]) % schedule["period_ms"])
         case "backbeat":
-            return _estimate_ms_until_beat_phase(False, board.fact("beat", windows.BEAT_SUBJECT), now_ms)
+            return _estimate_ms_until_beat_phase(False, board.fact("beat", windows.BEAT_FACT_SUBJECT), now_ms)
         case _:
             return None
 
 
-def compute_pressure_percent(board: windows.Board, now_ms: int) -> int:
-    """Return the percentage by which waits are longer now.
+def compute_retry_delay_increase_percent(board: windows.Board, now_ms: int) -> int:
+    """Return the percentage by which the tidal schedule lengthens the retry delays that callers are told at ``now_ms``.
 
-    It rises evenly from 0 at the start of a tide to the schedule's amplitude in its middle, and falls again.
+    The percentage rises evenly from 0 at the start of the schedule's period to the schedule's ``amplitude`` in the
+    middle, and then falls again. It is 0 without a tidal schedule.
     """
     schedule = board.setting("tidal_schedule")
     if board.setting("window_source") != "tidal" or "amplitude" not in schedule:
@@ -59,7 +65,9 @@ def compute_pressure_percent(board: windows.Board, now_ms: int) -> int:
 
 
 def _estimate_ms_until_beat_phase(wants_review: bool, frame: StoredFact | None, now_ms: int) -> int:
-    """Estimate when the phase review begins, or else the next beat. A beat has three phases of equal length."""
+    """Estimate the milliseconds until the beat phase ``review`` begins if ``wants_review`` is true, and otherwise
+    until the next beat begins. ``frame`` is the newest BACKBEAT frame. A beat has three phases of equal length.
+    """
     if frame is None or frame.body["tempo_mbpm"] <= 0:
         return _WAIT_WITHOUT_BEATS_MS
     phase_ms: int = _MS_PER_BEAT_AT_1_MBPM // frame.body["tempo_mbpm"] // len(_BEAT_PHASES)

@@ -22,11 +22,11 @@ _AMPLITUDE_SINCE_VERSION = 7
 
 
 class Setting(NamedTuple):
-    """Describes one setting: its default, unit and meaning, and a check that says what is wrong with a value, or
-    returns None.
+    """Describes one cluster setting: its default, unit and meaning, and a function ``check`` that says what is wrong
+    with a value, or returns None.
 
-    ``since`` is the first version of the statechart that has the setting. Nodes that know only an earlier one refuse
-    it, so all nodes must refuse it until that version is active.
+    ``since`` is the first statechart version that has the setting. Nodes that know only earlier versions refuse the
+    setting, so all nodes must refuse it until that version is active.
     """
 
     default: Any
@@ -55,11 +55,11 @@ def _check_text_list(value: Any) -> str | None:
 
 
 def tidal_schedule(period_ms: int) -> dict[str, Any]:
-    """Build the standard tidal schedule.
+    """Build the standard value of the setting ``tidal_schedule``, which opens time windows by the clock and repeats
+    every ``period_ms``.
 
-    Plan and work are open in the first two thirds of a period, and review in the last third.
-
-    Reverb is open in the first two thirds, so that work reviewed in one period is delivered in the next.
+    The windows plan and work are open in the first two thirds of a period, and review in the last third. The window
+    reverb is open in the first two thirds, so that work reviewed in one period is delivered in the next.
     """
     turn = period_ms * 2 // 3
     spans = {"plan": (0, turn), "work": (0, turn), "review": (turn, period_ms), "reverb": (0, turn)}
@@ -198,7 +198,10 @@ def get_setting_value(values: Mapping[str, Any], name: str) -> Any:
 
 
 def explain_invalid_setting(name: str, value: Any, chart_version: int | None = None) -> str | None:
-    """Say why a value is refused under a version of the statechart, by default the newest. Return None if it fits."""
+    """Return why ``value`` is not allowed for the setting ``name``, or None if it is allowed.
+
+    ``chart_version`` is the active statechart's version, or None for the newest version.
+    """
     setting = SETTINGS.get(name)
     if setting is None:
         known = [each for each, row in SETTINGS.items() if chart_version is None or row.since <= chart_version]

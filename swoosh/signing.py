@@ -70,9 +70,9 @@ def sign(key: Signer, data: bytes) -> str:
 
 
 def verify(public_key: bytes, data: bytes, signature: str) -> bool:
-    """Return whether ``signature`` is this key's signature of ``data``.
+    """Return whether ``signature`` is a valid Ed25519 signature of ``data`` by ``public_key``.
 
-    It may be base64url or base64, with or without padding.
+    The signature may be in base64url or base64, with or without padding.
     """
     raw = _decode_signature(signature)
     if raw is None:

@@ -21,9 +21,9 @@ MANIFEST_FORMAT_VERSION = 1
 class SnapshotManifest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Describes a snapshot's log position and hashes.
 
-    ``stamp`` is the newest leader time stamp in microseconds, and the HLC is the greatest that any project has applied.
-
-    It does not name the node that made it, so all nodes write the same bytes for one log position.
+    ``stamp`` is the newest leader time stamp in microseconds, and ``last_applied_hlc`` is the greatest HLC that any
+    project has applied. The manifest does not name the node that made it, so all nodes write the same bytes for the
+    same log position.
     """
 
     last_applied_index: int = field(name="lastAppliedIndex")
@@ -73,11 +73,13 @@ def decode_manifest(data: bytes) -> SnapshotManifest:
 
 
 def check(manifest: SnapshotManifest, machine: Machine) -> None:
-    """Check that a state matches its manifest. Loads every project, so that each is verified.
+    """Check that the state in ``machine`` matches a snapshot's ``manifest``.
+
+    Load every project, so that each project's hash is verified too.
 
     Raises:
-        CorruptDataError: a project does not hash to its head, or a member of the manifest differs; the text names them
-            all.
+        CorruptDataError: a project's hash differs from its head row, or fields of the manifest differ from the state.
+            The message names all differing fields.
     """
     found = build_manifest(machine, _find_greatest_hlc(machine))
     claimed, actual = msgspec.to_builtins(manifest), msgspec.to_builtins(found)

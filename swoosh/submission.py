@@ -18,8 +18,8 @@ from swoosh.wal import WalRecord
 
 SUBMISSION_RECORD_SCHEMA = "swoosh.submission.v1"
 SUBMITTED_TRANSITION = "EXECUTION_SUBMITTED"
-SUBMITTING = (SUBMITTED_TRANSITION, "CYCLE_SUBMITTED")
-"""The transitions that have a submission record."""
+SUBMITTING_TRANSITIONS = (SUBMITTED_TRANSITION, "CYCLE_SUBMITTED")
+"""Lists the transitions for which a submission record is stored."""
 
 
 class Artifact(msgspec.Struct, frozen=True):
@@ -29,8 +29,11 @@ class Artifact(msgspec.Struct, frozen=True):
     content_hash: str
 
 
-class Delivered(msgspec.Struct, frozen=True):
-    """One task that a council on the board has delivered. ``DeliveredWork`` explains the fields."""
+class DeliveredTaskRecord(msgspec.Struct, frozen=True):
+    """Describes, in a submission record, one task that a council on the board has delivered.
+
+    ``DeliveredWork`` explains the fields.
+    """
 
     task: str
     commit: str
@@ -38,12 +41,12 @@ class Delivered(msgspec.Struct, frozen=True):
     pull_request: str
 
 
-class SubmissionRecord(msgspec.Struct, frozen=True):
-    """A submission: the signer, the artifacts, the plan and the window.
+class SlurpSubmissionRecord(msgspec.Struct, frozen=True):
+    """Records a council's submission to SLURP: the signer, the artifacts, the plan and the time window.
 
-    ``content_hash`` is the typed hash of the artifacts' hashes in the order given, ``decision`` the id of the Decision
-    Record that justifies it, ``evidence`` as the submitter gave it. A council on the board lists the commits and pull
-    requests that it has ``delivered``, and that list is its artifact.
+    ``content_hash`` is the typed hash of the artifacts' hashes, in the order given. ``decision`` is the id of the
+    Decision Record that justifies the submission, and ``evidence`` is as the submitter gave it. A council that works on
+    the task board lists its commits and pull requests in ``delivered``, and that list is its artifact.
     """
 
     schema: str
@@ -58,15 +61,15 @@ class SubmissionRecord(msgspec.Struct, frozen=True):
     window_id: str
     hlc: str
     decision: str
-    delivered: tuple[Delivered, ...] | msgspec.UnsetType = msgspec.UNSET
+    delivered: tuple[DeliveredTaskRecord, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
-def derive_submission_record(record: WalRecord, dr_id: str, after: Project) -> SubmissionRecord | None:
-    """Derive the submission that a WAL record accepted, from the state ``after`` it.
+def derive_submission_record(record: WalRecord, dr_id: str, after: Project) -> SlurpSubmissionRecord | None:
+    """Derive the submission record for the WAL ``record``, from the project's state ``after`` that record.
 
-    Return None if the record is of another transition.
+    Return None if the record's transition submits nothing.
     """
-    if record.transition_name not in SUBMITTING or not isinstance(after.regions, ProjectRegions):
+    if record.transition_name not in SUBMITTING_TRANSITIONS or not isinstance(after.regions, ProjectRegions):
         return None
     submitted = after.regions.execution.submissions[-1]
     artifacts = [Artifact(_format_artifact_address(record, each), each) for each in submitted.artifacts]
@@ -84,30 +87,33 @@ def derive_submission_record(record: WalRecord, dr_id: str, after: Project) -> S
         "decision": dr_id,
     }
     if (plan := after.regions.execution.plan) and plan.board:
-        fields["delivered"] = tuple(Delivered(*msgspec.structs.astuple(each)) for each in plan.board.delivered)
-    return SubmissionRecord(
+        fields["delivered"] = tuple(
+            DeliveredTaskRecord(*msgspec.structs.astuple(each)) for each in plan.board.delivered
+        )
+    return SlurpSubmissionRecord(
         submission_id=HASH_PREFIX + compute_hex_digest("submission", canonical.encode(fields)), **fields
     )
 
 
-def encode(submission: SubmissionRecord) -> bytes:
+def encode(submission: SlurpSubmissionRecord) -> bytes:
     """Encode a submission record as the canonical bytes that are stored and delivered."""
     return canonical.encode(submission)
 
 
 def check(data: bytes | None, record: WalRecord, dr_id: str) -> None:
-    """Check the stored submission of ``record``. Only a replay can check its content.
+    """Check that ``data``, the stored submission record or None, is consistent with the WAL ``record`` and its Decision
+    Record ``dr_id``. The submission's content can be checked only by replaying the log.
 
     Raises:
-        CorruptDataError: it is missing or should not exist, its id does not match its content, or it names another
-            decision.
+        CorruptDataError: the submission record is missing or should not exist, its id does not match its content, or it
+            names another Decision Record.
     """
-    if (data is not None) != (record.transition_name in SUBMITTING):
+    if (data is not None) != (record.transition_name in SUBMITTING_TRANSITIONS):
         raise CorruptDataError(f"{record.transition_name} has {'no' if data is None else 'a'} submission record")
     if data is None:
         return
     try:
-        held = msgspec.json.decode(data, type=SubmissionRecord)
+        held = msgspec.json.decode(data, type=SlurpSubmissionRecord)
     except DECODE_OR_DEPTH_ERRORS as error:
         raise CorruptDataError(f"submission record does not decode: {error}") from None
     fields = {name: value for name, value in msgspec.to_builtins(held).items() if name != "submission_id"}

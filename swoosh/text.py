@@ -1,9 +1,8 @@
-"""Reads text as editors and shells save it, and the JSON and TOML in it.
+"""Decodes text files as editors and shells save them, and parses the JSON and TOML in them.
 
-Notepad and PowerShell put a byte order mark in front of a text, or write it as UTF-16. Both are read. Text in an older
-code page is refused, because its letters depend on the machine that wrote it.
-
-People write these files, so each fault is a ValueError that names the line and says what to do in their terms.
+Notepad and PowerShell put a byte order mark in front of a text, or write it as UTF-16. Both forms are accepted. Text in
+an older code page is refused, because its letters depend on the machine that wrote it. People write these files by
+hand, so each error is a ValueError that names the line and says in plain words what to do.
 """
 
 from __future__ import annotations
@@ -19,7 +18,9 @@ from typing import Any
 _ENCODING_BY_BOM = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
 """Maps each byte order mark to the encoding that it indicates."""
 _ALLOWED_NONPRINTABLE_CHARS = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
-"""Python does not consider these characters printable, but people write them, as they do wide and narrow spaces."""
+"""Lists the characters that are safe to show although Python does not consider them printable, because people use
+them in ordinary text.
+"""
 _TOO_DEEP, _TOO_LONG = "it is nested too deeply", "a number has too many digits"
 _TOML_ERROR_PATTERN = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)")
 _TOML_ERROR_REWORDINGS = {
@@ -32,8 +33,8 @@ def decode_text_file(data: bytes) -> str:
     """Decode a file's bytes to text, without its byte order mark. Line endings are left as they are.
 
     Raises:
-        ValueError: it is neither UTF-8 nor UTF-16 with a byte order mark. The message names the line, and says what to
-            do.
+        ValueError: the data is neither UTF-8 nor UTF-16 with a byte order mark. The message names the line, and says
+            what to do.
     """
     mark, encoding = next(
         ((mark, name) for mark, name in _ENCODING_BY_BOM.items() if data.startswith(mark)), (b"", "utf-8")

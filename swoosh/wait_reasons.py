@@ -1,4 +1,4 @@
-"""These values say what a project waits for, from whom, and what a person can type."""
+"""Defines the values that describe what a project waits for, who must act, and which command a person can run."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _LISTED_NAMES_MAX = 4
 
 
 class ResponsibleParty(StrEnum):
-    """Names the party that must act next."""
+    """Names the party that must act next so that a waiting project can continue."""
 
     OPERATOR = "operator"
     ADMIN = "admin"
@@ -54,12 +54,12 @@ class WaitReason(msgspec.Struct, frozen=True):
         return self.who in _HUMAN_PARTIES
 
 
-def count_tasks(count: int, adjective: str = "") -> str:
-    """Return words such as ``1 task`` or ``3 rejected tasks``."""
+def format_task_count(count: int, adjective: str = "") -> str:
+    """Format a number of tasks as words, such as ``1 task`` or ``3 rejected tasks``."""
     return " ".join(filter(None, (str(count), adjective, "task" if count == 1 else "tasks")))
 
 
-def join_names(names: Sequence[str]) -> str:
-    """Return the first few names, and how many more there are."""
+def format_shortened_name_list(names: Sequence[str]) -> str:
+    """Join the first few ``names`` with commas, and add how many more there are, as in ``a, b, c, d and 2 more``."""
     more = len(names) - _LISTED_NAMES_MAX
     return ", ".join(names[:_LISTED_NAMES_MAX]) + (f" and {more} more" if more > 0 else "")

@@ -70,11 +70,11 @@ def compute_record_hash(data: bytes) -> str:
     return HASH_PREFIX + compute_hex_digest("wal", data)
 
 
-def check_chain(records: list[bytes], *, prev_record_hash: str = "", state_pre_hash: str | None = None) -> None:
-    """Check that a run of one project's records forms one chain.
+def check_record_chain(records: list[bytes], *, prev_record_hash: str = "", state_pre_hash: str | None = None) -> None:
+    """Check that consecutive encoded WAL ``records`` of one project form an unbroken hash chain.
 
     Raises:
-        CorruptDataError: naming the sequence number and the two hashes that differ.
+        CorruptDataError: the chain is broken. The message names the sequence number and the two hashes that differ.
     """
     previous, head = prev_record_hash, state_pre_hash
     for data in records:

@@ -2,12 +2,13 @@
 windows).
 
 The setting ``window_source`` chooses one of three sources: the newest committed BACKBEAT frame, a tidal schedule in
-whole milliseconds, or always open, with a window name that the caller chooses. A transition of class ``plan``, ``work``
-or ``review`` names the current window. One of class ``reverb`` names the project's active window, which is that of its
-last work and must have ended.
+whole milliseconds, or always open, with a window name that the caller chooses. A transition of the class ``plan``,
+``work`` or ``review`` names the current window. A transition of the class ``reverb`` names the project's active window,
+which is the window of the project's last work and must have ended.
 
 These are pure functions of replicated facts, settings and the leader's time stamp, so a verdict is the same on every
-node and in every replay. Pressure is not used here: it only changes how long callers are told to wait.
+node and in every replay. A tidal schedule's amplitude is not used here, because it only changes how long callers are
+told to wait.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Any, NamedTuple, Protocol
 from swoosh.facts import StoredFact
 from swoosh.hlc import duration_text
 
-BEAT_SUBJECT = "backbeat"
+BEAT_FACT_SUBJECT = "backbeat"
 _MS_PER_BEAT_AT_1_MBPM = 60_000 * 1_000
 _OPEN_CLASSES_BY_BEAT_PHASE = {
     "plan": ("plan", "work", "reverb"),
@@ -35,7 +36,9 @@ class Board(Protocol):
 
 
 class TimeWindow(NamedTuple):
-    """Describes the current window and the classes that are open in it now. ``why`` says why the others are closed."""
+    """Describes the current time window, and lists the classes of transitions (plan, work, review, reverb) that are
+    ``open`` in it now. ``why`` explains why the other classes are closed.
+    """
 
     id: str
     open: tuple[str, ...]
@@ -44,7 +47,9 @@ class TimeWindow(NamedTuple):
 
 
 class Opening(NamedTuple):
-    """Says whether a window is open, with the reason and the digests of the facts that were used."""
+    """Says whether a time window allows a transition now, with the reason and the digests of the facts that were
+    used.
+    """
 
     ok: bool
     reason: str
@@ -52,9 +57,9 @@ class Opening(NamedTuple):
 
 
 def find_current_window(board: Board, now_ms: int) -> TimeWindow | None:
-    """Return the window at ``now_ms``.
+    """Return the time window that is current at ``now_ms``.
 
-    Return None if there is no fresh BACKBEAT frame, or if callers choose the windows.
+    Return None if callers choose the windows, or if windows follow BACKBEAT and its newest frame is outdated.
     """
     match board.setting("window_source"):
         case "backbeat":
@@ -66,9 +71,10 @@ def find_current_window(board: Board, now_ms: int) -> TimeWindow | None:
 
 
 def verdict(window_class: str, named: str, active: str, board: Board, now_ms: int) -> Opening:
-    """Decide whether a transition of this class, which names the window ``named``, may happen now.
+    """Decide whether a transition of the class ``window_class`` may happen at ``now_ms``, given that its proposal names
+    the time window ``named``.
 
-    ``active`` is the window of the project's last work, and is empty if there was none.
+    ``active`` is the window in which the project last worked, and is empty if there was none.
     """
     if window_class == "reverb":
         if not active:
@@ -102,7 +108,10 @@ def verdict(window_class: str, named: str, active: str, board: Board, now_ms: in
 
 
 def check_window_is_new(named: str, active: str, board: Board, now_ms: int) -> Opening:
-    """Decide whether the current window differs from the project's active window."""
+    """Decide whether the current time window differs from ``active``, the window in which the project last worked.
+
+    If callers choose the windows, ``named`` counts as the current window.
+    """
     if board.setting("window_source") == "always_open":
         if named and named != active:
             return Opening(True, f"the caller names window {named}, other than {active or 'none'}")
@@ -116,38 +125,38 @@ def check_window_is_new(named: str, active: str, board: Board, now_ms: int) -> O
 
 
 def beat_index(board: Board) -> int:
-    """Return the index of the newest beat, or 0 if none was ever received.
+    """Return the index of the newest BACKBEAT beat, or 0 if no beat was ever received.
 
-    Its age does not matter, since beats only increase.
+    Even an outdated beat is used, because beat indexes only increase.
     """
-    frame = board.fact("beat", BEAT_SUBJECT)
+    frame = board.fact("beat", BEAT_FACT_SUBJECT)
     return 0 if frame is None else max(0, frame.body["beat_index"])
 
 
 def age_limit_ms(board: Board, kind: str, now_ms: int) -> int:
-    """Return the age at which a fact of this kind becomes outdated.
+    """Return the age in milliseconds at which a fact of this ``kind`` becomes outdated.
 
-    It is ``<kind>_age_beats`` at the current tempo if there is a fresh beat at ``now_ms``, and otherwise
-    ``<kind>_age_ms``.
+    If there is a recent BACKBEAT beat at ``now_ms``, the age is the setting ``<kind>_age_beats`` at the current tempo.
+    Otherwise it is the setting ``<kind>_age_ms``.
     """
-    frame = _get_fresh_frame(board, now_ms)
+    frame = _get_fresh_beat_frame(board, now_ms)
     if frame is None:
         return int(board.setting(f"{kind}_age_ms"))
     return _convert_beats_to_ms(board.setting(f"{kind}_age_beats"), frame.body["tempo_mbpm"])
 
 
 def compute_ms_until_tide_opens(schedule: dict[str, Any], window_class: str, now_ms: int) -> int | None:
-    """Return the milliseconds until a tidal schedule next opens a class that is closed now, or None if it never
-    does.
+    """Return the milliseconds until the tidal ``schedule`` next opens the time window of ``window_class``, which
+    must be closed now. Return None if the schedule never opens it.
     """
     offset, period = _compute_tide_offset_ms(schedule, now_ms), schedule["period_ms"]
     waits = [(span["from_ms"] - offset) % period for span in schedule["phases"] if span["class"] == window_class]
     return min(waits, default=None)
 
 
-def _get_fresh_frame(board: Board, now_ms: int) -> StoredFact | None:
+def _get_fresh_beat_frame(board: Board, now_ms: int) -> StoredFact | None:
     """Return the newest BACKBEAT frame, or None if it is outdated or none was ever received."""
-    frame = board.fact("beat", BEAT_SUBJECT)
+    frame = board.fact("beat", BEAT_FACT_SUBJECT)
     return (
         None
         if frame is None or now_ms >= _compute_frame_expiry_ms(frame, board.setting("beat_stale_after_beats"))
@@ -156,7 +165,7 @@ def _get_fresh_frame(board: Board, now_ms: int) -> StoredFact | None:
 
 
 def _build_backbeat_window(board: Board, now_ms: int) -> TimeWindow | None:
-    frame = _get_fresh_frame(board, now_ms)
+    frame = _get_fresh_beat_frame(board, now_ms)
     if frame is None:
         return None
     phase, deadline = frame.body["phase"], frame.body["deadline_at"]
@@ -192,15 +201,16 @@ def _compute_tide_offset_ms(schedule: dict[str, Any], now_ms: int) -> int:
 
 
 def _check_window_ended(active: str, window: TimeWindow, board: Board) -> Opening:
-    """Decide whether the active window has ended.
+    """Decide whether ``active``, the time window in which the project last worked, has ended, so that the phase REVERB
+    may proceed.
 
-    With BACKBEAT, a bar report on it or a frame of another window shows this. A tidal schedule lists reverb itself.
-
-    Only the newest report is needed: if a window's report is older, the newest frame belongs to a later window.
+    With BACKBEAT, the window has ended if there is a bar report on it, or if the newest frame belongs to another
+    window. Only the newest bar report is needed, because an older report implies a frame of a later window. A tidal
+    schedule needs no such check, because it says itself when reverb is open.
     """
     if board.setting("window_source") == "tidal" or window.id != active:
         return Opening(True, f"reverb of window {active} is open: {window.why}", window.facts)
-    report = board.fact("bar_report", BEAT_SUBJECT)
+    report = board.fact("bar_report", BEAT_FACT_SUBJECT)
     if report is not None and report.body["window_id"] == active:
         return Opening(True, f"window {active} has its bar report", (*window.facts, report.digest))
     why = f"window {active} has not ended yet; wait for its bar report or for the next window"
@@ -208,9 +218,9 @@ def _check_window_ended(active: str, window: TimeWindow, board: Board) -> Openin
 
 
 def _describe_next_opening(window_class: str, window: TimeWindow, board: Board, now_ms: int) -> str:
-    """Describe when a closed class opens next.
+    """Return the end of a refusal's sentence that says when the closed time window of ``window_class`` opens next.
 
-    Only a tidal schedule shows this, so for BACKBEAT the text describes the current beat.
+    Only a tidal schedule can predict that, so with BACKBEAT the text describes the current beat instead.
     """
     if board.setting("window_source") != "tidal":
         return f": {window.why}"

@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 import click
 
 from cluster.agents.evidence.checker import GitEvidenceChecker
-from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, Examiner
+from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_evidence
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.git.command import git
@@ -35,7 +35,7 @@ class Replay:
 
     def __init__(self, workspaces: WorkspaceFactory, rules: TaskRules) -> None:
         self._home, self._rules = workspaces.home, rules
-        self._examiner = Examiner(GitEvidenceChecker(workspaces, CHECK_SECONDS), EvidenceMode.ON)
+        self._examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, CHECK_SECONDS), EvidenceMode.ON)
 
     async def examine(self, base: str, commit: str) -> SubmissionEvidence | ExaminationFailure:
         """What would be recorded with this change, or why it would go back."""

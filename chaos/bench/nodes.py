@@ -16,7 +16,7 @@ from chaos.live.outside import Haproxy
 from cluster import config
 from cluster.chaos.programs import LOOPBACK
 from cluster.cli.queries import iter_project_rows
-from cluster.storage.snapshots import MANIFEST_NAME
+from cluster.storage.snapshots import MANIFEST_FILE_NAME
 from swoosh.client import Accepted, Key
 from swoosh.proposal import CLUSTER
 
@@ -162,7 +162,7 @@ class Nodes(Requests):
             await admin.order("snapshot", node, self._cluster.nodes[node])
 
         async def taken() -> Path | None:
-            complete = (manifest.parent for manifest in snapshots.glob(f"*/{MANIFEST_NAME}"))
+            complete = (manifest.parent for manifest in snapshots.glob(f"*/{MANIFEST_FILE_NAME}"))
             return next((each for each in complete if each.name.isdecimal() and int(each.name) >= applied), None)
 
         snapshot = await self._cluster.wait_for("a snapshot", taken, CHECKED_SECONDS)

@@ -30,7 +30,7 @@ from chaos.live.sizes import resident_bytes, size_of
 from chaos.output import append, markdown_table
 from cluster.chaos.result import RunVerdict
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValue
+from cluster.storage.kv import ColumnFamily, KeyValue
 from cluster.storage.snapshots import open_snapshot_store
 from cluster.storage.store import Store
 from swoosh.state import ProjectRegions
@@ -138,17 +138,24 @@ def contents_of(kv: KeyValue) -> Contents:
     for name, _ in store.projects():
         project = store.project(name)
         assert project is not None
-        records, kept = records + project.seq, kept + project.seq + 1 - store.first_seq(name)
+        records, kept = records + project.seq, kept + project.seq + 1 - store.read_first_stored_seq(name)
         if isinstance(project.regions, ProjectRegions):
             removed = (task for task, found in project.regions.tasks.entries.items() if found.removed)
             keys = (layout.join_key(name, "tasks", "entries", task) for task in removed)
-            of_removed_tasks += [len(key) + len(kv.get(Family.PROJECT, key) or b"") for key in keys]
+            of_removed_tasks += [len(key) + len(kv.get(ColumnFamily.PROJECT, key) or b"") for key in keys]
 
-    def size(*families: Family) -> int:
+    def size(*families: ColumnFamily) -> int:
         return sum(len(key) + len(value) for family in families for key, value in kv.iterate(family))
 
     remains = sum(of_removed_tasks)
-    return Contents(records, kept, size(*layout.REPLICATED) - remains, len(of_removed_tasks), remains, size(Family.LOG))
+    return Contents(
+        records,
+        kept,
+        size(*layout.REPLICATED_FAMILIES) - remains,
+        len(of_removed_tasks),
+        remains,
+        size(ColumnFamily.LOG),
+    )
 
 
 @asynccontextmanager

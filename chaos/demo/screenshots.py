@@ -90,7 +90,7 @@ async def _take_all(board: Board, camera: Camera) -> None:
 async def conduct(target: Path, folder: Path) -> RunVerdict:
     """Run the sample in ``folder``, and write the pictures into ``target``."""
     require("chromium")
-    top = await repository.create_repository(folder)
+    top = await repository.create_sample_repository(folder)
     options = ("--nodes", 3, "--port", find_free_ports(3)[0], "--protect", "migrations")
     variables = {"XDG_CACHE_HOME": str(folder / "cache")}
     up = BackgroundProgram(

@@ -30,19 +30,19 @@ from cluster.agents.policy.plans.validation import validate_plans
 from cluster.agents.receipts.audit import AuditedHistory, AuditRequirements, audit_history
 from cluster.agents.receipts.format import TRAILER, VERSION, RawCommit, parse_commit, parse_receipt
 from cluster.agents.receipts.text import format_audit
-from cluster.agents.receipts.trust import parse_trust
-from cluster.integrity.stored import decode_object
+from cluster.agents.receipts.trust import parse_trusted_keys
+from cluster.integrity.stored import decode_json_object
 from cluster.providers import hmmm_votes, lenient
 from cluster.raft import wire
-from cluster.raft.journal import check_row
+from cluster.raft.journal import verify_journal_row
 from cluster.runtime import exits
 from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import BearerAccessConfig, JwtProvider, build_shared_secret_key
 from cluster.security.certificates import get_latest_expiry
 from cluster.security.secret_files import SecretError
 from cluster.storage import backup, history
-from cluster.storage.kv import Family
-from cluster.storage.snapshot_install import OFFER_NAME, READY_NAME, DirectoryInbox, ReadyMarker
+from cluster.storage.kv import ColumnFamily
+from cluster.storage.snapshot_install import OFFER_FILE_NAME, READY_MARKER_FILE_NAME, DiskSnapshotInbox, ReadyMarker
 from swoosh import canonical, entry, facts, genesis, hlc, principal, proposal, snapshot, wal
 from swoosh.chart import load_chart
 from swoosh.errors import SwooshError
@@ -121,22 +121,26 @@ def _records() -> list[bytes]:
 
 
 def _head_of_backup(data: bytes) -> object:
-    member = tarfile.TarInfo(backup.HEAD)
+    member = tarfile.TarInfo(backup.CONTENTS_FILE_NAME)
     member.size = len(data)
-    return _zipped(_file(backup.read_contents))(member.tobuf() + data + bytes(3 * tarfile.BLOCKSIZE))
+    return _zipped(_file(backup.read_backup_contents))(member.tobuf() + data + bytes(3 * tarfile.BLOCKSIZE))
 
 
 def _state_of_history(path: Path) -> object:
-    return history.read_state(history.HistoryPart(path.parent, history.LogMark(0, 0), ()), frozenset({"atlas"}))
+    return history.read_part_state(history.HistoryPart(path.parent, history.LogMark(0, 0), ()), frozenset({"atlas"}))
 
 
 def _states_of_history() -> list[bytes]:
     opening = history.StateHeader(_solo().machine.position, (b"{}",))
-    return [b"".join(map(history.encode_frame, (history.FORMAT, opening, "atlas", [(("atlas", "tasks"), b"{}")])))]
+    return [
+        b"".join(
+            map(history.encode_frame, (history.HISTORY_FORMAT_VERSION, opening, "atlas", [(("atlas", "tasks"), b"{}")]))
+        )
+    ]
 
 
-def _place(data: Path) -> DirectoryInbox:
-    return DirectoryInbox(data, check=lambda *_: asyncio.sleep(0))
+def _place(data: Path) -> DiskSnapshotInbox:
+    return DiskSnapshotInbox(data, check=lambda *_: asyncio.sleep(0))
 
 
 def _messages() -> list[bytes]:
@@ -146,7 +150,7 @@ def _messages() -> list[bytes]:
         {"type": "checkpoint", "index": 7, "hash": HASH},
         {"type": "index_answer", "id": 1, "index": None},
     ]
-    return [wire.encode(message)[4:] for message in said]
+    return [wire.encode_message_frame(message)[4:] for message in said]
 
 
 def _hellos() -> list[bytes]:
@@ -173,8 +177,11 @@ def _issues() -> list[bytes]:
 
 
 def _votes() -> list[bytes]:
-    message = {"from": "a", "timestamp": 1, "data": {"project": "atlas"}, "type": hmmm_votes.PROPOSAL}
-    return [json.dumps(message | {"type": kind}).encode() for kind in (hmmm_votes.PROPOSAL, hmmm_votes.VOTE, "other")]
+    message = {"from": "a", "timestamp": 1, "data": {"project": "atlas"}, "type": hmmm_votes.PROPOSAL_MESSAGE_TYPE}
+    return [
+        json.dumps(message | {"type": kind}).encode()
+        for kind in (hmmm_votes.PROPOSAL_MESSAGE_TYPE, hmmm_votes.VOTE_MESSAGE_TYPE, "other")
+    ]
 
 
 def _identify(token: str) -> object:
@@ -194,7 +201,7 @@ def _configuration() -> list[bytes]:
 
 
 def _event(forge: WebhookReader, data: bytes) -> object:
-    return forge.read_event(LenientJson(lenient.parse(data)))
+    return forge.read_event(LenientJson(lenient.parse_json_object(data)))
 
 
 def _audited(commit: RawCommit) -> object:
@@ -220,32 +227,32 @@ def _signed_body(body: bytes) -> object:
 
 
 PARSERS = {
-    "message of a node": Parser(wire.decode, _messages, (wire.WireError,)),
+    "message of a node": Parser(wire.decode_message_frame, _messages, (wire.WireError,)),
     "hello of a node": Parser(wire.decode_hello, _hellos, (wire.WireError,)),
     "log entry": Parser(entry.decode_entry, _entries),
     "row of the log": Parser(
-        partial(check_row, Family.LOG, bytes(8)), lambda: [bytes(12) + each for each in _entries()]
+        partial(verify_journal_row, ColumnFamily.LOG, bytes(8)), lambda: [bytes(12) + each for each in _entries()]
     ),
     "manifest of a snapshot": Parser(
         snapshot.decode_manifest, lambda: [snapshot.encode(snapshot.build_manifest(_solo().machine, hlc.HLC(0, 0)))]
     ),
     "genesis": Parser(genesis.decode_genesis, lambda: [genesis.encode(_solo().genesis)]),
     "offer of a snapshot": Parser(
-        _file(lambda path: _place(path.parents[1]).current_offer(), f"incoming/{OFFER_NAME}"),
-        lambda: [msgspec.json.encode(backup.read_contents(BACKUP).offer)],
+        _file(lambda path: _place(path.parents[1]).read_current_offer(), f"incoming/{OFFER_FILE_NAME}"),
+        lambda: [msgspec.json.encode(backup.read_backup_contents(BACKUP).offer)],
     ),
     "note of a received snapshot": Parser(
-        _file(lambda path: _place(path.parent).ready_manifest(), READY_NAME),
-        lambda: [msgspec.json.encode(ReadyMarker(backup.read_contents(BACKUP).offer.manifest, "store-1"))],
+        _file(lambda path: _place(path.parent).read_ready_manifest(), READY_MARKER_FILE_NAME),
+        lambda: [msgspec.json.encode(ReadyMarker(backup.read_backup_contents(BACKUP).offer.manifest, "store-1"))],
     ),
     "record": Parser(wal.decode_wal_record, _records),
-    "stored object": Parser(decode_object, _records),
+    "stored object": Parser(decode_json_object, _records),
     "state in the history": Parser(_zipped(_file(_state_of_history, "state.gz")), _states_of_history),
     "backup": Parser(_file(backup.verify_backup), lambda: [BACKUP.read_bytes()]),
     "archive in a backup": Parser(
         _zipped(_file(backup.verify_backup)), lambda: [gzip.decompress(BACKUP.read_bytes())[: 12 * tarfile.BLOCKSIZE]]
     ),
-    "head of a backup": Parser(_head_of_backup, lambda: [msgspec.json.encode(backup.read_contents(BACKUP))]),
+    "head of a backup": Parser(_head_of_backup, lambda: [msgspec.json.encode(backup.read_backup_contents(BACKUP))]),
     "JSON of a request": Parser(canonical.parse, _proposals),
     "proposal": Parser(
         lambda data: proposal.normalize_proposal(proposal.decode_proposal(data)), _proposals, OF_THE_REDUCER
@@ -258,7 +265,7 @@ PARSERS = {
     "configuration": Parser(
         _file(lambda path: config.load_config(path, {}), "swoosh.toml"), _configuration, (config.Misconfigured,)
     ),
-    "vote": Parser(_json(hmmm_votes.parse_message), _votes),
+    "vote": Parser(_json(hmmm_votes.parse_hmmm_message), _votes),
     "token": Parser(_text(_identify), lambda: [f"Bearer {JWT}".encode()], (bearer_tokens.InvalidTokenError,)),
     "service tokens": Parser(
         _text(bearer_tokens.parse_service_tokens),
@@ -289,7 +296,9 @@ PARSERS = {
     "body of a receipt": Parser(
         _signed_body, lambda: [msgspec.msgpack.encode(receipts.receipt("parser", COMMIT, COMMIT))]
     ),
-    "trusted key": Parser(_text(lambda text: parse_trust([text])), lambda: [b"ab" * 32 + b"=agent"], (ValueError,)),
+    "trusted key": Parser(
+        _text(lambda text: parse_trusted_keys([text])), lambda: [b"ab" * 32 + b"=agent"], (ValueError,)
+    ),
     **{f"issue at {name}": Parser(partial(_event, forge), _issues) for name, forge in WEBHOOK_READERS.items()},
 }
 

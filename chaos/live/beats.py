@@ -24,7 +24,7 @@ from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan
 from cluster.chaos.result import RunVerdict
 from cluster.config import packaged_chart
-from cluster.providers.beats import PHASES
+from cluster.providers.beats import BEAT_PHASES
 from cluster.runtime.clock import SystemClock
 from cluster.standins.backbeat import BackbeatSimulationSettings, BeatPhase
 from swoosh.client import Refused
@@ -71,7 +71,7 @@ class TimedProject(ScriptedProject):
     @property
     def beat(self) -> int:
         """How many beats have begun."""
-        return sum(span.phase == PHASES[0] for span in self.begun)
+        return sum(span.phase == BEAT_PHASES[0] for span in self.begun)
 
     def is_closed(self, window: str, outcome: object) -> bool:
         """Whether the window was closed. Counts these refusals."""

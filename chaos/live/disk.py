@@ -22,7 +22,7 @@ from typing import TypeVar
 
 from cluster.chaos.plan import StoreFileKind
 from cluster.chaos.programs import UnsupportedOnMachine
-from cluster.storage.snapshot_install import CURRENT_NAME, current_store_path
+from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME, find_current_store_path
 
 SHUTDOWN = (2 << 30) | (4 << 16) | (ord("X") << 8) | 125
 NO_FLUSH = 2
@@ -196,7 +196,7 @@ def cut_tail(home: Path, kind: StoreFileKind, chance: random.Random) -> str:
 
 
 def _largest(home: Path, kind: StoreFileKind) -> Path:
-    files = [path for path in current_store_path(home).glob(_PLACES[kind]) if path.stat().st_size]
+    files = [path for path in find_current_store_path(home).glob(_PLACES[kind]) if path.stat().st_size]
     if not files:
         raise UnsupportedOnMachine(f"no {kind} file with anything in it")
     return max(files, key=lambda file: file.stat().st_size)
@@ -212,7 +212,7 @@ def wipe(home: Path) -> None:
     """Delete the state of a node."""
     for store in home.glob("store*"):
         shutil.rmtree(store)
-    for name in ("witness", CURRENT_NAME):
+    for name in ("witness", CURRENT_STORE_FILE_NAME):
         (home / name).unlink(missing_ok=True)
 
 
@@ -228,7 +228,7 @@ def tidy(home: Path) -> None:
 def keep(home: Path, aside: Path) -> None:
     """Copy the state of a stopped node."""
     shutil.rmtree(aside / "store", ignore_errors=True)
-    shutil.copytree(current_store_path(home), aside / "store")
+    shutil.copytree(find_current_store_path(home), aside / "store")
     shutil.copy2(home / "witness", aside)
 
 

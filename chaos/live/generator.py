@@ -98,6 +98,6 @@ def _cut(settings: NodeConfig, kv: KeyValue, journal: Journal) -> None:
     update_history(settings.history_path, settings.history, kv, None)
     last = journal.last_index
     journal.cut_before(
-        min(max(last - settings.keep.entries, journal.first_index_within_size(settings.keep.size)), last - 1)
+        min(max(last - settings.keep.entries, journal.find_first_index_within_size(settings.keep.size)), last - 1)
     )
     journal.barrier()

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import UnsupportedOnMachine
-from cluster.chaos.proxies import LinkProxies, read_node_addresses, replace_addresses
+from cluster.chaos.proxies import LinkProxies, read_node_addresses, replace_addresses_in_file
 
 PREFIX = "swx"
 DAY = 24 * 3600
@@ -29,7 +29,7 @@ DAY = 24 * 3600
 def rewritten(directory: Path, addresses: dict[str, str]) -> None:
     """Replace addresses in the configuration that ``swoosh init`` wrote, in every file that names them."""
     for path in [directory / "cluster.json", *directory.glob("*/swoosh.toml")]:
-        replace_addresses(path, addresses)
+        replace_addresses_in_file(path, addresses)
 
 
 class Namespaces:

@@ -34,7 +34,7 @@ from cluster.chaos.result import ChaosResult, ChaosRun
 from cluster.chaos.run import observe_run, run_callers
 from cluster.chaos.traffic import TrafficGenerator
 from cluster.providers.broker import BrokerAccess
-from cluster.providers.nats import Nats
+from cluster.providers.nats import NatsBroker
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import cancel_and_wait
@@ -160,7 +160,7 @@ async def world(
             url = f"nats://{broker.address}"
             unheard: Callable[[str], object] = str  # that beats are lost while the broker is stopped
             playing = asyncio.ensure_future(
-                publish_beats(Nats(BrokerAccess()), url, score, SystemClock(), span=span, complain=unheard)
+                publish_beats(NatsBroker(BrokerAccess()), url, score, SystemClock(), span=span, complain=unheard)
             )
             stack.push_async_callback(cancel_and_wait, [playing])
             for variables in cluster.environment.values():

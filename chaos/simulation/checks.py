@@ -24,10 +24,10 @@ from cluster.chaos.checker.agreement import NodeDump, check_consistency
 from cluster.chaos.checker.history import HistoryEvent
 from cluster.integrity import stored, verify
 from cluster.raft.driver import Role
-from cluster.raft.journal import META_KEY, decode_meta
+from cluster.raft.journal import META_KEY, decode_journal_meta
 from cluster.runtime.exits import ExitCode
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValue, MemoryTables
+from cluster.storage.kv import ColumnFamily, KeyValue, MemoryTables
 from cluster.storage.store import Store
 from swoosh.machine import Applied, Machine
 from swoosh.state import ProjectRegions
@@ -126,7 +126,7 @@ class Checks(NodeObserver):
                 "applied before commit", f"{process.name} applied {index}, commit is {process.raft.commit_index}"
             )
         if index > 1:  # the first is in every log by definition, and on disk with the second
-            self._on_entry(process, index, process.host.kv.durable.get(Family.LOG, index.to_bytes(8)))
+            self._on_entry(process, index, process.host.kv.durable.get(ColumnFamily.LOG, index.to_bytes(8)))
 
     def _on_entry(self, process: NodeProcess, index: int, entry: bytes | None) -> None:
         if entry is None:
@@ -164,7 +164,7 @@ class Checks(NodeObserver):
             if message["next_node_idx"] - 1 > max(last, 1):
                 self.broken("acknowledged before durable", f"{process.name} acknowledged past {last}: {message}")
         elif message["type"] in ("request_vote", "response_vote"):
-            meta = decode_meta(disk.get(Family.META, META_KEY))
+            meta = decode_journal_meta(disk.get(ColumnFamily.META, META_KEY))
             if meta.term != message["term"] or meta.vote is None:
                 self.broken(
                     "voted before durable", f"{process.name} sent {message}, its disk says {meta.term} {meta.vote}"
@@ -229,7 +229,7 @@ class Checks(NodeObserver):
             self.broken("divergence", f"cluster hashes at the end: {hashes}")
         context.log.trace(repr(hashes).encode())
         first, *others = context.members
-        for family in layout.REPLICATED:
+        for family in layout.REPLICATED_FAMILIES:
             rows = list(hosts[first].kv.iterate(family))
             for other in others:
                 if list(hosts[other].kv.iterate(family)) != rows:
@@ -281,19 +281,19 @@ class Checks(NodeObserver):
 def _base(host: NodeHost) -> KeyValue | None:
     """The oldest snapshot that the log of this node still follows, to begin a replay from. None stands for the genesis.
     It is None as well if the node has just installed its state from a peer and has no such snapshot."""
-    first = stored.first_log_index(host.kv)
+    first = stored.read_first_log_index(host.kv)
     taken = [manifest.last_applied_index for manifest in host.shelf.manifests()]
-    return next((host.shelf.get_copy(index) for index in taken if index + 1 >= first > 1), None)
+    return next((host.shelf.get_store_copy(index) for index in taken if index + 1 >= first > 1), None)
 
 
 def _keeps(disk: MemoryTables, index: int, entry: bytes) -> bool:
     """Whether a disk holds this entry: in its log, or in the state if the log was cut behind it."""
-    first = int.from_bytes(disk.keys[Family.LOG][0]) if disk.keys[Family.LOG] else 0
-    return index < first or disk.get(Family.LOG, index.to_bytes(8)) == entry
+    first = int.from_bytes(disk.keys[ColumnFamily.LOG][0]) if disk.keys[ColumnFamily.LOG] else 0
+    return index < first or disk.get(ColumnFamily.LOG, index.to_bytes(8)) == entry
 
 
 def _last_index(disk: MemoryTables) -> int:
-    newest = disk.last_key(Family.LOG)
+    newest = disk.last_key(ColumnFamily.LOG)
     return 0 if newest is None else int.from_bytes(newest)
 
 

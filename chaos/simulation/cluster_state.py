@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from chaos.simulation.node import NodeHost, NodeProcess
 from chaos.simulation.outside_systems import OutsideSystems, assets
-from cluster.providers.kaching import Kaching
+from cluster.providers.kaching import KachingProvider
 from cluster.raft.driver import Role
 from swoosh.machine import Machine
 from swoosh.state import ProjectRegions
@@ -39,7 +39,7 @@ def is_license_seen_to(hosts: Iterable[NodeHost]) -> bool:
     if leader is None:
         return False
     registry = leader.node.machine.registry
-    has_asked = any(isinstance(each, Kaching) and each.problem for each in leader.node.providers)
+    has_asked = any(isinstance(each, KachingProvider) and each.problem for each in leader.node.providers)
     return has_asked or registry.fact("license", registry.cluster_id) is not None
 
 

@@ -22,7 +22,7 @@ from chaos.simulation.process import CURRENT, ProcessEnded
 from chaos.workload.solo import next_build, the_chart
 from cluster.raft.driver import NoQuorum, NotLeader
 from cluster.runtime import exits
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 
 CALM_SECONDS = 2.0
 CLOCK_OFF_US = 500_000
@@ -223,7 +223,7 @@ class Faults:
         if name in self._context.members and host.has_backup() and self._may_damage(host) and self._is_calm():
             self._calm_until = self._loop.time() + CALM_SECONDS
             host.kill()
-            known = [other.process.raft.local_hello().seen for other in self._hosts.values() if other.process]
+            known = [other.process.raft.build_local_hello().seen for other in self._hosts.values() if other.process]
             host.put_back()
             host.forgot = any(host.lacks(*seen[name]) for seen in known if name in seen)
             self._checks.forget(name)
@@ -235,7 +235,7 @@ class Faults:
         if self._may_damage(host):
             host.kill()
             draw = self._chance.at("flip", name, step.at)
-            if host.flip_a_bit(Family(step.with_["family"]), draw):
+            if host.flip_a_bit(ColumnFamily(step.with_["family"]), draw):
                 self._damaged(host, step)
             host.start()
 

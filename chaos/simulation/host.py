@@ -12,7 +12,7 @@ from chaos.simulation.process import CURRENT, Process, Stop
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import KeyValue, KeyValueBatch, MemoryKeyValue, MemoryTables
-from cluster.storage.snapshot_install import MemoryInbox
+from cluster.storage.snapshot_install import MemorySnapshotInbox
 from cluster.storage.snapshots import MemorySnapshotStorage
 from cluster.storage.sync_marker import MemoryWitness, SyncMark
 from swoosh.snapshot import SnapshotManifest
@@ -67,7 +67,7 @@ class Host(Generic[P]):
             self.lost.append(self.kv.durable)
         self.stores += 1
         self.gone = False
-        self.place = MemoryInbox(lambda: Disk(self), self.examine)
+        self.place = MemorySnapshotInbox(lambda: Disk(self), self.examine)
         self.witness, self.shelf = MemoryWitness(), MemorySnapshotStorage()
         self.fill(f"{self.name}/{self.stores}".encode().rjust(16), rejoining=rejoining)
 
@@ -86,7 +86,7 @@ class Host(Generic[P]):
         if self._backup is not None:
             self.lost.append(self.kv.durable)
             kv, mark, shelf = self._backup
-            self.place = MemoryInbox(lambda: Disk(self), self.examine)
+            self.place = MemorySnapshotInbox(lambda: Disk(self), self.examine)
             self.place.store = kv
             self.witness, self.shelf, self._backup = MemoryWitness(), shelf, None
             if mark is not None:

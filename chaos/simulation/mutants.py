@@ -27,16 +27,16 @@ from cluster.node.reader import ReadBarrier
 from cluster.proposals import chart_support
 from cluster.proposals.queue import ProposalQueue
 from cluster.providers import environment, kaching, sinks
-from cluster.providers.watchlist import Watchlist
+from cluster.providers.watchlist import ProjectWatchlist
 from cluster.raft import message_filter
 from cluster.raft.driver import CommitResult, Raft, Role
 from cluster.raft.journal import Journal
 from cluster.raft.message_filter import MessageFilter
 from cluster.raft.replica import Replica
-from cluster.raft.skew import ClockSkew
+from cluster.raft.skew import ClockSkewMonitor
 from cluster.runtime.file_watch import FileWatch
 from cluster.storage import backup, layout
-from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
+from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, MemoryKeyValue
 from swoosh import machine, parts, reducer
 from swoosh.hashing import digest
 from swoosh.machine import Machine, StateOverlay
@@ -244,13 +244,13 @@ def _accept_on_a_changed_part() -> None:
 
 
 def _believe_any_clock() -> None:
-    ClockSkew.is_own_clock_off = lambda self: False  # type: ignore[method-assign]
-    ClockSkew.would_majority_accept = lambda self, stamp_us, ahead_us, counts: True  # type: ignore[method-assign]
+    ClockSkewMonitor.is_own_clock_off = lambda self: False  # type: ignore[method-assign]
+    ClockSkewMonitor.would_majority_accept = lambda self, stamp_us, ahead_us, counts: True  # type: ignore[method-assign]
     MessageFilter._is_stamped_too_far_ahead = lambda self, message: False  # type: ignore[method-assign]
 
 
 def _scrub_without_looking() -> None:
-    StoreScrubber.verify_everything = lambda self: iter(())  # type: ignore[method-assign]
+    StoreScrubber.verify_whole_store = lambda self: iter(())  # type: ignore[method-assign]
 
 
 def _judge_by_the_newest_chart() -> None:
@@ -291,7 +291,7 @@ def _restore_without_keys() -> None:
         def forget_the_node(held: Any) -> None:
             original(held)
             batch = KeyValueBatch()
-            batch.delete_range(Family.LEDGER, b"", restore._END)
+            batch.delete_range(ColumnFamily.LEDGER, b"", restore._KEY_UPPER_BOUND)
             held.write(batch, sync=True)
 
         return forget_the_node
@@ -302,7 +302,7 @@ def _restore_without_keys() -> None:
 def _restore_the_votes() -> None:
     def forget_the_node(database: Any) -> None:
         batch = KeyValueBatch()
-        batch.delete(Family.META, layout.APPLIED)
+        batch.delete(ColumnFamily.META, layout.APPLIED_POSITION_KEY)
         database.write(batch, sync=True)
 
     restore._remove_node_data = forget_the_node
@@ -316,7 +316,7 @@ def _another_name_for_each_call() -> None:
         calls = count()
         return lambda *of: digest("effect", [original(*of), next(calls)])
 
-    wrap(environment, "effect_id", make)
+    wrap(environment, "compute_effect_id", make)
 
 
 def _call_an_unanswered_record_delivered() -> None:
@@ -367,7 +367,7 @@ def _expect_only_utf_8() -> None:
 
 
 def _let_no_council_rest() -> None:
-    wrap(Watchlist, "mark_idle", lambda _: lambda _self, _project: None)
+    wrap(ProjectWatchlist, "mark_idle", lambda _: lambda _self, _project: None)
 
 
 MUTANTS: dict[str, Mutant] = {

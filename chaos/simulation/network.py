@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from chaos.simulation.chance import Chance
 from chaos.simulation.virtual_time import VirtualLoop
 from cluster.raft import wire
-from cluster.raft.transport import IDLE_SECONDS
+from cluster.raft.transport import LINK_IDLE_TIMEOUT_SECONDS
 
 Message = dict[str, Any]
 Lane = tuple[str, str]
@@ -49,7 +49,7 @@ class Network:
         chance: Chance,
         latency: tuple[float, float],
         *,
-        idle_seconds: float = IDLE_SECONDS,
+        idle_seconds: float = LINK_IDLE_TIMEOUT_SECONDS,
     ) -> None:
         """A link on which one end hears nothing for `idle_seconds` breaks."""
         self.names = tuple(names)
@@ -200,7 +200,7 @@ class Network:
 
     def carried(self, message: Message) -> Message:
         """The message as it arrives."""
-        return wire.decode(wire.encode(message)[4:])
+        return wire.decode_message_frame(wire.encode_message_frame(message)[4:])
 
     def _arrives(self, lane: Lane) -> float:
         count = self._sent[lane] = self._sent.get(lane, 0) + 1

@@ -24,17 +24,17 @@ from cluster.integrity import verify
 from cluster.node.node import Node
 from cluster.node.parts import NodeDependencies, NodeIntervals
 from cluster.raft import install
-from cluster.raft.journal import Journal, decode_meta
-from cluster.raft.replica import Timing
+from cluster.raft.journal import Journal, decode_journal_meta
+from cluster.raft.replica import RaftTiming
 from cluster.raft.retention import LogLimits
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.tls import PeerName
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValue, KeyValueBatch
+from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch
 from cluster.storage.purge import MemoryPurger
-from cluster.storage.store import ORIGIN, Store
+from cluster.storage.store import INITIAL_POSITION, Store
 from cluster.telemetry.metrics import Metrics
 from swoosh import genesis as genesis_document
 from swoosh.errors import CorruptDataError
@@ -82,7 +82,7 @@ class NodeHost(Host["NodeProcess"]):
         """The disk was slow, full or broken once, so the node may end itself for it."""
         self.damaged = False
         """Promises of this node may be lost: the others rely on it again once they accept a new store in its place."""
-        self.flipped: tuple[Family, bytes, bytes] | None = None
+        self.flipped: tuple[ColumnFamily, bytes, bytes] | None = None
         """The damaged row, as it is since."""
         self.forgot = False
         """An old copy of the disk was put back, and other nodes know of newer promises."""
@@ -109,7 +109,9 @@ class NodeHost(Host["NodeProcess"]):
         context = self.context
         self.flipped, self.forgot = None, False
         documents = {"genesis": genesis_document.encode(context.genesis)}
-        Store.create(self.kv, genesis_document.build_initial_rows(context.genesis, context.chart), ORIGIN, documents)
+        Store.create(
+            self.kv, genesis_document.build_initial_rows(context.genesis, context.chart), INITIAL_POSITION, documents
+        )
         Journal.create(
             self.kv,
             self.witness,
@@ -136,7 +138,7 @@ class NodeHost(Host["NodeProcess"]):
                 "scrub_seconds": SCRUB_SECONDS * context.plan.rarer,
                 "http": HttpSection(listen=f"{self.name}:0", rate_per_signer=0, rate_per_ip=0),
             },
-            timing=Timing(heartbeat=context.plan.heartbeat),
+            timing=RaftTiming(heartbeat=context.plan.heartbeat),
             keep=LogLimits(entries=context.plan.keep_entries),
             install_rate=INSTALL_BYTES_PER_SECOND,
             systems=systems.tables(),
@@ -155,7 +157,7 @@ class NodeHost(Host["NodeProcess"]):
         """There is space again, and syncs succeed."""
         self.full = self.nearly_full = self.sync_fails = False
 
-    def flip_a_bit(self, family: Family, draw: float) -> bool:
+    def flip_a_bit(self, family: ColumnFamily, draw: float) -> bool:
         """Damage one row on the disk; False if the family has none."""
         rows = list(self.kv.iterate(family))
         if not rows:
@@ -173,7 +175,7 @@ class NodeHost(Host["NodeProcess"]):
 
     def lacks(self, incarnation: str, sequence: int) -> bool:
         """Whether this store has lost a batch that it had synced."""
-        meta = decode_meta(self.kv.get(Family.META, layout.RAFT))
+        meta = decode_journal_meta(self.kv.get(ColumnFamily.META, layout.RAFT_STATE_KEY))
         return meta.incarnation.hex() == incarnation and meta.sequence < sequence
 
     def overlooked(self) -> str | None:
@@ -210,7 +212,7 @@ class NodeProcess(Process):
     async def _serve(self) -> None:
         """As `swoosh serve` runs a node, on simulated parts."""
         host, context, plan = self.host, self._context, self._context.plan
-        install.finish_install(host.place, host.witness, cluster_id=context.cluster_id, node=self.name)
+        install.finish_snapshot_install(host.place, host.witness, cluster_id=context.cluster_id, node=self.name)
         parts = NodeDependencies(
             clock=self.clock,
             entropy=SeededEntropy(f"{plan.seed}/{self.name}/{host.starts}"),

@@ -30,7 +30,7 @@ from cluster.providers.system import SystemSettings
 from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
 from cluster.standins.kaching import SimulatedLicenseAuthority, build_authority_app
-from cluster.storage.archive import ArchiveFile, MemoryFolder
+from cluster.storage.archive import ArchiveFile, MemoryArchiveFolder
 from cluster.worker.receive import build_receiver_app
 from cluster.worker.receiver import AssetEffectRequest, EffectReceiver
 from swoosh.hashing import digest_bytes
@@ -96,7 +96,7 @@ class Library:
         return app
 
 
-class SlowFolder(MemoryFolder):
+class SlowFolder(MemoryArchiveFolder):
     """An archive whose writes take time, so that faults, erasures and other periods can come in between."""
 
     async def write(self, cluster_id: str, file: ArchiveFile) -> None:

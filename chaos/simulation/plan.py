@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 import yaml
 
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from swoosh.proposal import CLUSTER
 from swoosh.settings import SETTINGS
 
@@ -224,7 +224,7 @@ def _old_disks(draft: Draft) -> None:
 
 def _flipped_bits(draft: Draft) -> None:
     for _ in draft.times(1, 3):
-        family = draft.chance.choice([family.value for family in Family])
+        family = draft.chance.choice([family.value for family in ColumnFamily])
         draft.add("flip", draft.node(), draft.between(0.5, 5.0), family=family)
 
 

@@ -167,7 +167,7 @@ class Process(Endpoint):
         if peer.name not in self.transport.peer_ids or self.name not in peer.transport.peer_ids:
             return "no peer"
         answer: list[str | None] = ["ended"]
-        hello = self._hellos[peer.name] = peer.raft.local_hello()
+        hello = self._hellos[peer.name] = peer.raft.build_local_hello()
         self.run(lambda: answer.__setitem__(0, self.raft.on_hello(peer.name, hello)))
         return answer[0]
 

@@ -15,7 +15,7 @@ from cluster.providers.time_observer import TimeObserver
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
+from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh import observed_time, retention, snapshot
@@ -42,12 +42,12 @@ def faults(
     if backup and manifest is None:
         return
     held = MemoryKeyValue()
-    held.load((host.shelf.get_copy(manifest.last_applied_index) if manifest else _left(host)).dump())
+    held.load((host.shelf.get_store_copy(manifest.last_applied_index) if manifest else _left(host)).dump())
     try:
         with exits.raise_instead_of_exiting():
             upto = _become_new(context, held, manifest)
             if manifest is None:  # what the node had stored may have been acknowledged, though it had not heard so
-                log = host.kv.durable.values[Family.LOG]
+                log = host.kv.durable.values[ColumnFamily.LOG]
                 while upto + 1 in entries and log.get(layout.encode_number(upto + 1)) == entries[upto + 1]:
                     upto += 1
     except (CorruptDataError, exits.FatalExit) as refusal:
@@ -57,14 +57,17 @@ def faults(
     yield from _missing(Store(held), [applied[index] for index in sorted(applied) if index <= upto])
     if upto in applied:
         yield from _removed_early(context, held, applied[upto].position.stamp_us // 1000)
-    if held.get(Family.META, layout.RAFT) is not None or next(held.iterate(Family.LOG), None) is not None:
+    if (
+        held.get(ColumnFamily.META, layout.RAFT_STATE_KEY) is not None
+        or next(held.iterate(ColumnFamily.LOG), None) is not None
+    ):
         yield "votes or log entries of the earlier node are still there"
 
 
 def _removed_early(context: Context, held: KeyValue, last_ms: int) -> Iterator[str]:
     """Projects whose newer records would leave at once if the new cluster started with a clock that is far ahead."""
     store = Store(held)
-    machine = stored.open_for_check(held, context.chart).create_machine()
+    machine = stored.open_store_for_check(held, context.chart).create_machine()
     observer, wrong_ms = TimeObserver(machine, store, ManualClock(0)), store.position().stamp_us // 1000 + 40 * DAY_MS
     for project in machine.project_ids():
         regions = ProjectRegions(retention=store.retention(project))
@@ -72,7 +75,7 @@ def _removed_early(context: Context, held: KeyValue, last_ms: int) -> Iterator[s
             0 if project == CLUSTER else retention.get_retention_policy(machine.registry.cluster, regions).period_ms
         )
         if period_ms and not retention.get_last_erasure(regions):
-            expiry = observed_time.find_expiry(observer.measure(wrong_ms, project), period_ms)
+            expiry = observed_time.compute_retention_cutoff(observer.measure(wrong_ms, project), period_ms)
             if expiry.before_ms > last_ms - period_ms + period_ms // 10:
                 yield f"records of {project} up to {expiry.before_ms} would leave; the state is of {last_ms}"
 
@@ -92,11 +95,11 @@ def _become_new(context: Context, held: KeyValue, manifest: SnapshotManifest | N
     if manifest is None:
         upto, _ = restore.apply_remaining_entries(held, context.chart)
         manifest = snapshot.build_manifest(
-            stored.open_for_check(held, context.chart).create_machine(), Store(held).last_hlc
+            stored.open_store_for_check(held, context.chart).create_machine(), Store(held).last_hlc
         )
     else:
         upto = manifest.last_applied_index
-    origin = restore.verify_origin(held, context.chart, manifest)
+    origin = restore.verify_restore_origin(held, context.chart, manifest)
     keys = {name: Key.from_seed(digest_bytes(name.encode())).principal for name in (*NODES, "admin of the new cluster")}
     genesis = Genesis(
         nonce="ab" * genesis_document.NONCE_BYTES,
@@ -119,10 +122,12 @@ def _missing(restored: Store, applied: list[Applied]) -> Iterator[str]:
     happen twice."""
     for entry in applied:
         for removal in entry.removals:
-            if restored.first_seq(removal.project) <= removal.upto or restored.record(removal.project, removal.upto):
+            if restored.read_first_stored_seq(removal.project) <= removal.upto or restored.record(
+                removal.project, removal.upto
+            ):
                 yield f"record {removal.upto} of {removal.project} was removed, and is back"
         for record, data in entry.records:
-            if record.seq < restored.first_seq(record.project):
+            if record.seq < restored.read_first_stored_seq(record.project):
                 continue
             place = f"{record.project} seq {record.seq}, entry {record.index}"
             if restored.record(record.project, record.seq) != data:

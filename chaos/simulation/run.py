@@ -102,7 +102,7 @@ class Simulation:
         self._log = Log(loop)
         self._log.capture()
         self._context = context = make_context(plan, loop, self._log)
-        pysyncobj_internals.patch_library(context.clock)
+        pysyncobj_internals.patch_pysyncobj(context.clock)
         context.network.on_delivery = self._on_delivery
         self._hosts: dict[str, NodeHost] = {}
         self._systems = systems(loop, context.clock)

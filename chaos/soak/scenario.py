@@ -152,7 +152,7 @@ async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, hours: floa
                 try:
                     await OPERATORS[card](nemesis)
                 except UnsupportedOnMachine as reason:
-                    nemesis.record_skipped(card, reason)
+                    nemesis.record_skipped_step(card, reason)
             else:
                 other = beside(card, chance) if chance.random() < PAIR_SHARE else None
                 progress.begin(" during ".join(f"{step.do} ({step.to})" for step in (card, other) if step))

@@ -20,22 +20,30 @@ _IDENTITY_FILE = "identity"
 
 
 class FolderIdentity(NamedTuple):
-    """The paths at which a ``.git/swoosh`` folder was first and last used. A move does not change the first path."""
+    """Holds the paths at which a ``.git/swoosh`` folder was first and last used.
+
+    Moving the repository does not change the first path.
+    """
 
     first_path: str
     last_path: str
 
 
 class CopiedRepositoryError(ClientError):
-    """The repository is a copy, and would act in the original's cluster with the original's keys and agent names."""
+    """Reports that the repository is a copy of another, and would act in the original's cluster with the original's
+    keys and agent names.
+    """
 
 
-def read_identity(home: Home) -> FolderIdentity:
-    """Return the recorded identity of the repository. If it has none yet, return the one that it will get."""
+def read_folder_identity(home: Home) -> FolderIdentity:
+    """Return the recorded first and last path of the repository's ``.git/swoosh`` folder.
+
+    If nothing is recorded yet, use the current path for both.
+    """
     return _read_identity_file(home.folder) or FolderIdentity(str(home.folder), str(home.folder))
 
 
-def find_original(home: Home) -> Path | None:
+def find_original_repository(home: Home) -> Path | None:
     """Return the git folder of the original if this repository is a copy, or else None.
 
     A repository counts as a copy only as long as it has the same key and cluster address as the original.
@@ -68,18 +76,20 @@ def find_original(home: Home) -> Path | None:
     return None
 
 
-def refuse_copy(home: Home) -> None:
-    """Raise ``CopiedRepositoryError`` if the repository is a copy, and has no nodes and so no board of its own."""
-    if not home.nodes_folder.exists() and (original := find_original(home)):
+def refuse_copied_repository(home: Home) -> None:
+    """Raise ``CopiedRepositoryError`` if the repository is a copy of another and has no nodes of its own, so that
+    it would use the original's board.
+    """
+    if not home.nodes_folder.exists() and (original := find_original_repository(home)):
         raise CopiedRepositoryError(
             f"{home.git_folder} is a copy of {original}, and would take its tasks. Work in the original, or delete "
             "that if the copy replaces it. To use both, join again here with `swoosh join` or `swoosh up --join`"
         )
 
 
-def record_identity(home: Home, *, is_new: bool = False) -> None:
+def record_folder_identity(home: Home, *, is_new: bool = False) -> None:
     """Record the current path of the repository. With ``is_new``, a copy becomes an independent repository."""
-    identity = FolderIdentity(str(home.folder) if is_new else read_identity(home).first_path, str(home.folder))
+    identity = FolderIdentity(str(home.folder) if is_new else read_folder_identity(home).first_path, str(home.folder))
     if identity != _read_identity_file(home.folder):
         with replace_file_atomically(home.folder / _IDENTITY_FILE) as draft:
             draft.write_text(json.dumps(identity._asdict()))  # msgspec would refuse paths that are no UTF-8

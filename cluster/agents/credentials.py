@@ -16,15 +16,20 @@ from urllib.parse import urlsplit
 from cluster.runtime import system
 
 _TOKEN_CHARS_MIN = 16
-"""A shorter string is not a real token, and could occur in ordinary text."""
+"""Is the shortest length of a token that is removed from text.
+
+A shorter string is not a real token, and could occur in ordinary text.
+"""
 _REMOTE_COMMANDS = ("ls-remote", "fetch", "push", "lfs")
-_VARIABLE = "SWOOSH_GIT_CREDENTIAL"
-_CREDENTIAL_HELPER = f'!answer() {{ test "$1" != get || printf "%s\\n" "${_VARIABLE}"; }}; answer'
+_GIT_CREDENTIAL_VARIABLE = "SWOOSH_GIT_CREDENTIAL"
+_CREDENTIAL_HELPER = f'!answer() {{ test "$1" != get || printf "%s\\n" "${_GIT_CREDENTIAL_VARIABLE}"; }}; answer'
 
 
 @dataclass(frozen=True, slots=True)
 class GitLogin:
-    """The user name and token with which git logs in to the server of ``address``, which is an http or https URL."""
+    """Holds the user name and token with which git logs in to the server of ``address``, which is an http or https
+    URL.
+    """
 
     address: str
     user: str
@@ -52,7 +57,7 @@ class ForgeCredentials:
     renewals: dict[Path, Callable[[], Awaitable[object]]] = field(default_factory=dict)
 
     def guard(self, variables: Iterable[str]) -> None:
-        """From now on, hide all tokens and these environment variables from the programs that this process starts.
+        """From now on, hide all tokens and the environment ``variables`` from the programs that this process starts.
 
         On Linux, the user's other programs then cannot read this process's memory or initial environment either.
         """
@@ -61,7 +66,11 @@ class ForgeCredentials:
         self.variables |= {name: os.environ.pop(name) for name in variables if name in os.environ}
 
     def add(self, token: str) -> None:
-        """Register a token. After ``guard``, also remove every environment variable that contains a token."""
+        """Register a forge token as a secret.
+
+        Once ``hide_from_child_processes`` has been called, also remove every environment variable that contains a
+        registered token.
+        """
         self.tokens.add(token)
         for name, value in list(os.environ.items()) if self.is_guarding else ():
             if self.contains_token(value) and not name.startswith(
@@ -78,7 +87,7 @@ class ForgeCredentials:
             text = text.replace(token, "") if len(token) >= _TOKEN_CHARS_MIN else text
         return text
 
-    def git_login_options(self, folder: Path, command: str) -> tuple[tuple[str, ...], dict[str, str]]:
+    def build_git_login_options(self, folder: Path, command: str) -> tuple[tuple[str, ...], dict[str, str]]:
         """Return the options and environment variables that let a git command in ``folder`` log in to its remote.
 
         The options turn off git hooks. They also turn off the user's credential helpers, which would store the token.
@@ -94,7 +103,7 @@ class ForgeCredentials:
             "maintenance.auto=false",
         )
         options = tuple(word for setting in settings for word in ("-c", setting))
-        return options, {_VARIABLE: f"username={login.user}\npassword={login.token}"}
+        return options, {_GIT_CREDENTIAL_VARIABLE: f"username={login.user}\npassword={login.token}"}
 
     def find_login(self, folder: Path) -> GitLogin | None:
         """Return the login for the repository in ``folder``, or None if git uses its own credentials there."""
@@ -107,4 +116,4 @@ class ForgeCredentials:
         return self.find_login(folder)
 
 
-CREDENTIALS = ForgeCredentials()
+FORGE_CREDENTIALS = ForgeCredentials()

@@ -43,12 +43,13 @@ from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Code
 
 AGENT_ROLES = ("agent", "provider:agent")
-OUTSIDE_KEYS = "outside-keys"
+OUTSIDE_KEYS_FOLDER = "outside-keys"
 _WORKSPACE, _TOKEN_FILE, _REGISTERED, _ADMINS = "workspace", "token", "repositories", "admins"
 
 
 class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The content of a file such as ``cluster.toml``, which says how to reach a cluster and a project in it.
+    """Holds the content of a file such as ``cluster.toml``, which says how to reach a cluster and a project in that
+    cluster.
 
     Paths may begin with ``~``, and are relative to the file.
     """
@@ -112,52 +113,61 @@ class Home(NamedTuple):
 
     @property
     def cluster_file(self) -> Path:
-        """The path of ``cluster.toml``, which names the repository's cluster and project."""
+        """Return the path of ``cluster.toml``, which names the repository's cluster and project."""
         return self.folder / "cluster.toml"
 
     @property
     def git_folder(self) -> Path:
-        """The git folder that all worktrees share."""
+        """Return the git folder that all worktrees of the repository share."""
         return self.folder.parent
 
     @property
     def cache_folder(self) -> Path:
-        """This repository's folder in the user's cache. Up to version 0.6, it held the worktrees of agents."""
+        """Return this repository's folder in the user's cache directory.
+
+        Up to SWOOSH 0.6, that folder held the worktrees of agents.
+        """
         return _repository_cache_folder(str(self.git_folder), self.top.name)
 
     @property
     def is_workspace(self) -> bool:
-        """Whether this is the private repository of an attempt, a review or a check."""
+        """Return whether this repository is a workspace: the private repository of an attempt, a review or a check."""
         return (self.folder / _WORKSPACE).is_file()
 
     @property
     def agent_name(self) -> str | None:
-        """The public name of the agent whose workspace this is. None for a check and for the user's repository."""
+        """Return the public name of the agent that owns this workspace.
+
+        Return None for the workspace of a check, and for the user's own repository.
+        """
         return ((self.folder / _WORKSPACE).read_text() or None) if self.is_workspace else None
 
     @property
     def is_up(self) -> bool:
-        """Whether `swoosh up` runs for this repository."""
+        """Return whether `swoosh up` is running for this repository."""
         return is_locked(self.up_lock)
 
     @property
     def up_lock(self) -> Path:
-        """The file that `swoosh up` locks while it runs."""
+        """Return the path of the file that `swoosh up` locks while it runs."""
         return self.folder / "lock"
 
     @property
     def nodes_folder(self) -> Path:
-        """The folder of the repository's own nodes. It does not exist if the cluster runs elsewhere."""
+        """Return the folder of the repository's own nodes. The folder does not exist if the cluster runs elsewhere."""
         return self.folder / "cluster"
 
     @property
-    def temporary_lock(self) -> Path:
-        """The file that is locked while the nodes run only to serve a few commands. It contains their endpoints."""
+    def temporary_nodes_lock(self) -> Path:
+        """Return the path of the file that is locked while temporary nodes run to serve a few commands.
+
+        The file contains the endpoints of those nodes.
+        """
         return self.folder / "temporary.lock"
 
     @property
     def merge_lock(self) -> Path:
-        """The file that a merger locks while it runs."""
+        """Return the path of the file that a merger locks while it runs."""
         return self.cache_folder / "merge.lock"
 
     def membership(self) -> Membership:
@@ -179,7 +189,7 @@ class Home(NamedTuple):
             membership = msgspec.structs.replace(membership, token_file=_TOKEN_FILE)
         _write_private_file(self.cluster_file, msgspec.structs.replace(membership, key="key.pem").to_toml())
 
-    def key_for_invitation(self, invitation: str) -> Key:
+    def load_or_create_invitation_key(self, invitation: str) -> Key:
         """Return the key with which this repository accepts an invitation, and create the key on first use.
 
         ``invitation`` is the invitation's principal (its public key).
@@ -189,7 +199,8 @@ class Home(NamedTuple):
     def retire_keys(self, *, new_key: Key) -> None:
         """Prepare to replace the person's key with ``new_key``.
 
-        Keep a copy of the current key, and delete the keys of its agents, which are revoked together with it.
+        Keep a copy of the current key, and delete the keys of the person's agents, which are revoked together with the
+        current key.
         """
         current = self.folder / "key.pem"
         if current.exists() and (key := Key.load(current)).principal != new_key.principal:
@@ -203,7 +214,7 @@ class Home(NamedTuple):
 
     def hide_from_agents(self, path: Path) -> None:
         """Make sandboxes hide ``path``, which is a key file outside this folder or a cluster's directory with keys."""
-        link = self.folder / OUTSIDE_KEYS / compute_hex_digest("folder", bytes(path.resolve()))[:16]
+        link = self.folder / OUTSIDE_KEYS_FOLDER / compute_hex_digest("folder", bytes(path.resolve()))[:16]
         link.parent.mkdir(mode=0o700, exist_ok=True)
         with suppress(FileExistsError):
             link.symlink_to(path.resolve())
@@ -215,7 +226,7 @@ class Home(NamedTuple):
         """Store the public keys of the cluster's admins, replacing any earlier ones."""
         _write_private_file(self.folder / _ADMINS, "".join(f"{key}\n" for key in admins).encode())
 
-    def trusted_keys(self) -> list[str]:
+    def list_trusted_keys(self) -> list[str]:
         """Return the public keys that `swoosh audit` trusts here: the person's key and those of the cluster's admins.
 
         A workspace trusts no keys, since its own key belongs to an agent.
@@ -230,8 +241,8 @@ class Home(NamedTuple):
         return [self.key().principal, *(admins.read_text().split() if admins.exists() else ())]
 
     def register(self) -> None:
-        """Add this repository to the list in the user's cache, so that sandboxes of other repositories hide
-        its keys.
+        """Add this repository to the list of repositories in the user's cache, so that the sandboxes of other
+        repositories hide this repository's keys.
         """
         link = user_cache_folder() / _REGISTERED / self.cache_folder.name
         with suppress(OSError):  # it is registered already, or the cache cannot be written
@@ -358,14 +369,14 @@ async def read_trusted_keys(home: Home) -> list[str]:
     """
     settings = await git(home.top, "config", "--null", "--list")
     configured = [each.partition("\n")[2] for each in settings.split("\0") if each.startswith("swoosh.trust\n")]
-    return [*home.trusted_keys(), *" ".join(configured).split()]
+    return [*home.list_trusted_keys(), *" ".join(configured).split()]
 
 
 async def open_cached_clone(address: str, *, owner: str = "") -> Home:
-    """Return the ``Home`` of a local stand-in for the remote repository at ``address``.
+    """Return the ``Home`` of a local cached clone of the remote repository at ``address``.
 
-    The stand-in is a bare repository in the user's cache, which is created on first use. It fetches the remote's
-    branches when they are needed. Each ``owner`` has a stand-in of its own.
+    The clone is a bare repository in the user's cache, which is created on first use, and fetches the remote's branches
+    when they are needed. Each ``owner`` has a separate clone.
     """
     folder = _repository_cache_folder(address + owner, address.rstrip("/").rpartition("/")[2]) / "clone.git"
     folder.mkdir(parents=True, exist_ok=True)
@@ -381,15 +392,19 @@ def user_cache_folder() -> Path:
 
 
 def list_registered_folders() -> list[Path]:
-    """Return links to the ``.git/swoosh`` of each repository in which `swoosh up` has run.
+    """Return links to the ``.git/swoosh`` folder of each repository in which `swoosh up` has run.
 
-    Some of these folders may no longer exist. Up to version 0.6, the only links were those that reserve ports.
+    Some of these folders may no longer exist. The links that reserve ports are included, because SWOOSH 0.6 and earlier
+    wrote no other links.
     """
     return [link for name in (_REGISTERED, "ports") for link in (user_cache_folder() / name).glob("*")]
 
 
 def config_folder() -> Path:
-    """Return the folder with the files of named clusters, which ``--cluster NAME`` reads."""
+    """Return SWOOSH's folder in the user's configuration directory.
+
+    It holds the cluster files that ``--cluster NAME`` reads.
+    """
     return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "swoosh"
 
 

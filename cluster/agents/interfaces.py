@@ -25,7 +25,7 @@ from cluster.agents.policy.runs import FinishedAgentRun
 from cluster.agents.policy.submissions.findings import SubmissionEvidence
 from cluster.agents.policy.submissions.gate_rules import FileChange
 from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
-from cluster.agents.policy.tasks.unmerged_dependencies import DeliveredWork
+from cluster.agents.policy.tasks.unmerged_dependencies import PullRequestCommitRange
 from swoosh.state import AgentInputRequest, AttemptRole, TaskRules, Usage
 
 
@@ -42,19 +42,28 @@ class SetupFailed(RepositoryError):
 
 
 class SetupInterrupted(SetupFailed):
-    """A package manager was killed, timed out, or had no network. This does not mean that the work is wrong."""
+    """Reports that the setup was interrupted, because a package manager was killed, timed out, or had no network.
+
+    This does not mean that the agent's work is wrong.
+    """
 
 
 class MergeMissing(RepositoryError):
-    """The base branch lacks the merge of a task that this task depends on. Only a person can repair that."""
+    """Reports that the base branch lacks the merge commit of one of a task's dependencies.
+
+    Only a person can repair that.
+    """
 
 
 class UnusableDependencies(RepositoryError):
-    """The unmerged work that a task depends on cannot serve as its base. The task can start after a merge."""
+    """Reports that the unmerged work of a task's dependencies cannot serve as the task's base commit.
+
+    The task can start once that work is merged.
+    """
 
 
 class SandboxMode(StrEnum):
-    """How strictly the sandbox confines a command in a workspace. See docs/reference/sandbox.md."""
+    """Says how strictly the sandbox confines a command in a workspace. See docs/reference/sandbox.md."""
 
     OFF = "off"
     PROTECT = "protect"
@@ -115,7 +124,7 @@ class ForgeHistory:
     delivered: str | None = None
     bases: tuple[str, ...] = ()
     merges: Mapping[str, str] = field(default_factory=dict)
-    dependencies: tuple[DeliveredWork, ...] = ()
+    dependencies: tuple[PullRequestCommitRange, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,12 +182,12 @@ class Submission:
     evidence: SubmissionEvidence = field(default_factory=SubmissionEvidence, kw_only=True)
 
 
-NO_CHANGE = Submission(commit="", size="no change was needed")
+NO_CHANGE_SUBMISSION = Submission(commit="", size="no change was needed")
 
 
 @dataclass(frozen=True, slots=True)
 class GateRefusal:
-    """The reasons why the submission gate has refused some work.
+    """Holds the reasons why the submission gate has refused an agent's work.
 
     Each reason names the files, and says how the next attempt can fix the problem.
     """
@@ -188,10 +197,10 @@ class GateRefusal:
 
 @dataclass(frozen=True, slots=True)
 class SubmissionDiff:
-    """The changes of a submission, for its reviewer.
+    """Holds the changes of a submission, for its reviewer.
 
-    ``since`` is the commit at which the submission branched off the target. ``diff`` is cut off after a few megabytes.
-    ``authors`` are the public names of the agents that made its commits.
+    ``since`` is the commit at which the submission branched off the target branch. ``diff`` is cut off after a few
+    megabytes. ``authors`` are the public names of the agents that made the submission's commits.
     """
 
     since: str
@@ -202,7 +211,7 @@ class SubmissionDiff:
 
 @dataclass(frozen=True, slots=True)
 class PreparedCommand:
-    """A command that is ready to start. It includes the sandbox's wrapper and the complete environment."""
+    """Describes a command that is ready to start. It includes the sandbox's wrapper and the complete environment."""
 
     arguments: tuple[str, ...]
     folder: Path
@@ -210,41 +219,46 @@ class PreparedCommand:
 
 
 class Workspace(Protocol):
-    """The folder and private repository of one attempt."""
+    """Represents the folder and private git repository in which an agent makes one attempt at a task."""
 
     @property
     def folder(self) -> Path:
-        """The path of the workspace's working tree."""
+        """Return the path of the workspace's working tree."""
         ...
 
     @property
     def base(self) -> str:
-        """The commit that was checked out at the start."""
+        """Return the commit that was checked out when the workspace was created."""
         ...
 
     @property
     def resumed(self) -> ResumedWork | None:
-        """The earlier work on the task that the workspace began with, if there was any."""
+        """Return the earlier work on the task that the workspace began with, or None if there was no earlier work."""
         ...
 
     @property
     def scratch(self) -> Path:
-        """A folder for files such as the prompt. Commands can read and write it, and it is never saved."""
+        """Return the scratch folder for files such as the prompt.
+
+        Commands in the workspace can read and write that folder, and its content is never saved.
+        """
         ...
 
     @property
     def caches(self) -> Sequence[Path]:
-        """The cache folders outside the workspace that the project's tools write to."""
+        """Return the cache folders outside the workspace that the project's tools write to."""
         ...
 
     @property
     def offline_variables(self) -> Mapping[str, str]:
-        """The environment variables that make the project's tools work without a network."""
+        """Return the environment variables that make the project's tools work without a network."""
         ...
 
     @property
     def replaced_settings(self) -> Sequence[str]:
-        """The settings files of coding agents for which the workspace has the user's version, not the work's."""
+        """Return the settings files of coding agents that were replaced in this workspace with the user's version,
+        instead of the version in the task's work.
+        """
         ...
 
     def command(
@@ -278,11 +292,11 @@ class Workspace(Protocol):
         """
         ...
 
-    def note_submission(self, saved: SavedWork, commit: str) -> None:
-        """Remember that the submission ``commit`` was made from the saved work, and has been published.
+    def record_published_submission(self, saved: SavedWork, commit: str) -> None:
+        """Remember that the submission ``commit`` was made from the ``saved`` work, and has been published.
 
-        If the files change afterwards, their next snapshot contains the submission. So the next attempt recognizes that
-        snapshot as the newer work, whichever branch it is on.
+        If the workspace's files change afterwards, their next snapshot commit includes the submission in its history.
+        So the next attempt recognizes that snapshot as newer than the submission, whichever branch the snapshot is on.
         """
         ...
 
@@ -306,10 +320,10 @@ class Workspace(Protocol):
 
 
 class Repository(Protocol):
-    """The user's repository, together with the remote that machines share, if there is one.
+    """Represents the user's repository, together with the remote that machines share, if there is such a remote.
 
-    Every method may raise ``RepositoryError``. Those that read or move branches may raise ``RemoteUnavailable``. A call
-    that fails or is cancelled leaves no incomplete workspace behind.
+    Every method may raise ``RepositoryError``. Methods that read or move branches may raise ``RemoteUnavailable``. A
+    call that fails or is cancelled leaves no incomplete workspace behind.
     """
 
     async def open(
@@ -348,7 +362,9 @@ class Repository(Protocol):
         ...
 
     async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
-        """Treat a commit as saved work, although the agent made it in the user's repository and not in a workspace."""
+        """Return the commit ``revision`` as ``SavedWork``, for an agent that has committed in the user's repository
+        and not in a workspace.
+        """
         ...
 
     async def gate(
@@ -361,10 +377,11 @@ class Repository(Protocol):
         pushed: str | None = None,
         body: str = "",
     ) -> Submission | GateRefusal:
-        """Run the submission gate on saved work, and return the submission or the reasons for refusing it.
+        """Run the submission gate on the ``saved`` work, and return the submission or the reasons for refusing the
+        work.
 
-        If this makes a commit, its message consists of ``title`` and ``body``. If the workspace began with a commit
-        that people have ``pushed`` to the pull request, the submission goes on top of that commit.
+        If the gate makes a commit, the commit's message consists of ``title`` and ``body``. If the workspace began with
+        a commit that people have ``pushed`` to the pull request, the submission goes on top of that commit.
         """
         ...
 
@@ -406,7 +423,7 @@ class Repository(Protocol):
 
     @property
     def machine(self) -> str:
-        """A description of where this repository is, for messages to people."""
+        """Return a description of the machine and place where this repository is, for messages to people."""
         ...
 
     async def change(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
@@ -421,18 +438,24 @@ class Repository(Protocol):
         ...
 
     def shortage(self) -> str | None:
-        """If disk space is too low to start an attempt, return a message that says so and what to do."""
+        """If disk space is too low to start an attempt, return a message that says so and what to do.
+
+        Otherwise return None.
+        """
         ...
 
 
 class ShellAccess(Enum):
-    """The programs that an agent is allowed to run. Its prompt offers no others."""
+    """Says which programs an agent is allowed to run. The agent's prompt mentions no other programs."""
 
     ANY = auto()
     TOOLS = auto()
-    """The project's check and ordinary tools, and local git commands. The launcher adds the list to the prompt."""
+    """Allows the project's check, its ordinary tools, and local git commands.
+
+    The launcher lists those commands in the agent's prompt.
+    """
     CHECK = auto()
-    """Only the project's check."""
+    """Allows only the project's check."""
     NONE = auto()
     UNKNOWN = auto()
     """The agent is a plain command, so SWOOSH does not know what it can run."""
@@ -466,8 +489,11 @@ class AgentJob:
     acceptance: str | None = None
 
 
-class Execution(Protocol):
-    """One run of an agent's program. The properties can be read at any time, also after ``run`` was cancelled."""
+class AgentExecution(Protocol):
+    """Represents one run of an agent's program.
+
+    The properties can be read at any time, even after ``run`` was cancelled.
+    """
 
     async def run(self) -> FinishedAgentRun:
         """Run the program to its end. If this is cancelled, the program and all its processes are stopped.
@@ -479,22 +505,22 @@ class Execution(Protocol):
 
     @property
     def activity(self) -> str:
-        """What the agent is doing now, as one line of at most 200 characters from which secrets are removed."""
+        """Return what the agent is doing now, as one line of at most 200 characters from which secrets are removed."""
         ...
 
     @property
     def usage(self) -> Usage:
-        """The tokens and money that the run has used so far."""
+        """Return the tokens and money that the run has used so far."""
         ...
 
     @property
     def transcript(self) -> Path:
-        """The file with the program's output."""
+        """Return the path of the transcript file, which holds the program's output."""
         ...
 
     @property
     def transcript_hash(self) -> str:
-        """The hash of the transcript, ``sha256-…``, once the run is over."""
+        """Return the hash of the transcript, ``sha256-…``, once the run is over."""
         ...
 
     def tell(self, text: str) -> bool:
@@ -503,7 +529,7 @@ class Execution(Protocol):
 
     @property
     def request(self) -> AgentInputRequest | None:
-        """The request that the program is waiting for a person to answer, if any.
+        """Return the request that the program is waiting for a person to answer, if any.
 
         The requests of a run have increasing numbers.
         """
@@ -522,13 +548,13 @@ class Launcher(Protocol):
 
     @property
     def name(self) -> str:
-        """The name of this kind of agent, such as ``claude``."""
+        """Return the name of this kind of agent, such as ``claude``."""
         ...
 
     def shell(self, check: str, *, is_untrusted: bool) -> ShellAccess:
         """Return which programs the agent is allowed to run for a task."""
         ...
 
-    def prepare(self, job: AgentJob, workspace: Workspace) -> Execution:
+    def prepare(self, job: AgentJob, workspace: Workspace) -> AgentExecution:
         """Prepare a run of the agent's program, without starting it."""
         ...

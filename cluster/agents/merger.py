@@ -46,8 +46,11 @@ from swoosh.client import Unavailable
 from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS
 from swoosh.state import Delivery, MergeWarning, TaskRules
 
-POLL_SECONDS = 5.0
-"""How often the branches of a local repository are polled. The board is watched, and needs no polling."""
+LOCAL_BRANCH_POLL_SECONDS = 5.0
+"""Sets how often a merger polls the branches of a local repository.
+
+The board needs no polling, because the merger watches its changes.
+"""
 _IGNORED_TRANSITIONS = (
     *PROGRESS_ONLY_TRANSITIONS,
     *("TASK_RETURNED", "TASK_ATTEMPT_RECORDED", "TASK_ANSWERED", "TASK_EDITED"),
@@ -56,20 +59,25 @@ _IGNORED_TRANSITIONS = (
     *("TASK_DELAYED", "TASK_MERGED", "TARGET_MOVED", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
     *("BASE_FOLLOWED", "WORK_LOCATED"),
 )
-"""The transitions that give a merger no new work, and so do not wake it."""
+"""Lists the transitions that give a merger no new work, and so do not wake it."""
 
 
 class _MergerRole(Enum):
-    """What a merger does under the project's current rules: merge, open pull requests, or stand by."""
+    """Says what a merger does under the project's current rules: it merges, opens pull requests, or stands by."""
 
     MERGES = auto()
     DELIVERS = auto()
     STANDS_BY = auto()
 
 
-_BLOCKS_FOLLOWING = (*FOLLOWING_WARNINGS, MergerProblem.TARGET_AHEAD, MergerProblem.TARGET_BEHIND, *BLOCKING_PROBLEMS)
-_OBSOLETE_WARNINGS = {_MergerRole.MERGES: PULL_REQUEST_WARNINGS, _MergerRole.DELIVERS: FOLLOWING_WARNINGS}
-"""The warnings that no longer apply once the project's rules give mergers this role."""
+_PROBLEMS_THAT_BLOCK_FOLLOWING = (
+    *FOLLOWING_WARNINGS,
+    MergerProblem.TARGET_AHEAD,
+    MergerProblem.TARGET_BEHIND,
+    *BLOCKING_PROBLEMS,
+)
+_OBSOLETE_WARNINGS_BY_ROLE = {_MergerRole.MERGES: PULL_REQUEST_WARNINGS, _MergerRole.DELIVERS: FOLLOWING_WARNINGS}
+"""Maps a merger's role to the warnings that no longer apply once the project's rules give mergers that role."""
 
 
 class Merger:
@@ -128,12 +136,17 @@ class Merger:
 
     @property
     def is_following_blocked(self) -> bool:
-        """Whether the user's newest commits are blocked from reaching the target, so that waiting is pointless."""
-        warned = (self._warnings.is_active(code) for code in _BLOCKS_FOLLOWING)
+        """Return whether something keeps the user's newest commits from reaching the target branch, so that waiting
+        for them is pointless.
+        """
+        warned = (self._warnings.is_active(code) for code in _PROBLEMS_THAT_BLOCK_FOLLOWING)
         return self._notes.global_delay is not None or self._standby.reason is not None or any(warned)
 
     def unrecorded_warnings(self) -> list[MergeWarning]:
-        """Return the current warnings that the cluster cannot record. All other warnings are on the board."""
+        """Return the merger's current warnings that the cluster's statechart is too old to record.
+
+        All other warnings are on the board.
+        """
         return self._board.unrecorded_warnings
 
     async def run(self) -> None:
@@ -155,27 +168,29 @@ class Merger:
                     continue
             why = f"another helper merges in {self._repository.location}; this one goes on when it ends"
             self._notes.add_delay(MergeWarning(MergerProblem.OTHER_MERGER, why))
-            await self._clock.sleep(POLL_SECONDS)
+            await self._clock.sleep(LOCAL_BRANCH_POLL_SECONDS)
 
     async def catch_up(self) -> None:
-        """Do all work that is possible now, and then return."""
+        """Do all merging and pull request work that is possible now, and then return."""
         await self._update_role()
-        if self._active_pull_requests:
-            await self._active_pull_requests.watcher.catch_up()
+        if self._active_pull_request_driver:
+            await self._active_pull_request_driver.watcher.catch_up()
         if self._pull_requests:
             self._pull_requests.forget_base_branch()
         await self._run_passes()
-        if self._active_pull_requests:  # Updating a pull request may have shown that it is merged or closed.
-            await self._active_pull_requests.watcher.catch_up()
+        if self._active_pull_request_driver:  # Updating a pull request may have shown that it is merged or closed.
+            await self._active_pull_request_driver.watcher.catch_up()
 
     async def _work_on_changes(self) -> None:
-        """Run passes whenever the board or a branch changes, until the rules give this merger another role."""
+        """Run merger passes whenever the board or a branch changes, until the project's rules give this merger a
+        different role.
+        """
         role, changed = self._role, asyncio.Event()
-        seconds = REMOTE_POLL_SECONDS if self._repository.is_remote else POLL_SECONDS
+        seconds = REMOTE_POLL_SECONDS if self._repository.is_remote else LOCAL_BRANCH_POLL_SECONDS
         background = [asyncio.ensure_future(self._watch_board(changed))]
-        if self._active_pull_requests:
+        if self._active_pull_request_driver:
             background.append(
-                asyncio.ensure_future(self._active_pull_requests.watcher.run(on_recovery=self._bell.wake))
+                asyncio.ensure_future(self._active_pull_request_driver.watcher.run(on_recovery=self._bell.wake))
             )
         try:
             while True:
@@ -193,8 +208,11 @@ class Merger:
             await cancel_and_wait(background)
 
     async def _watch_board(self, changed: asyncio.Event) -> None:
-        """Set ``changed`` whenever the board changes. Any number of changes during a check cause one more pass."""
-        pull_requests = self._active_pull_requests
+        """Set the event ``changed`` whenever the board changes.
+
+        However many changes arrive during a running check, they cause only one more pass.
+        """
+        pull_requests = self._active_pull_request_driver
         try:
             async for _ in self._board.changes(*(PROGRESS_ONLY_TRANSITIONS if pull_requests else _IGNORED_TRANSITIONS)):
                 changed.set()
@@ -243,18 +261,20 @@ class Merger:
         if role is _MergerRole.STANDS_BY:
             return await self._standby.report_standby_reason(snapshot)
         for each in snapshot.queue.warnings or ():
-            if each.code in _OBSOLETE_WARNINGS[role]:
+            if each.code in _OBSOLETE_WARNINGS_BY_ROLE[role]:
                 self._warnings.clear(MergerProblem(each.code), each.task)
         return await (
-            self._active_pull_requests.advance(snapshot)
-            if self._active_pull_requests
+            self._active_pull_request_driver.advance(snapshot)
+            if self._active_pull_request_driver
             else self._run_merge_pass(snapshot)
         )
 
     async def _run_merge_pass(self, snapshot: QueueSnapshot) -> PassOutcome:
         """Do the next piece of work that is due in a project without pull requests."""
         target = await self._target.read(snapshot.rules)
-        reconcile = partial(self._target.reconcile, rebuild=self._following.follow_rewrite)
+        reconcile = partial(
+            self._target.reconcile_target_with_log, rebuild=self._following.rebuild_after_history_rewrite
+        )
         for part in (reconcile, self._queue.record_merges, self._following.follow, self._queue.advance):
             if (progress := await part(snapshot, target)) is not PassOutcome.NOTHING:
                 return progress
@@ -266,8 +286,10 @@ class Merger:
     # --- the role -----------------------------------------------------------------------------------------------------
 
     @property
-    def _active_pull_requests(self) -> PullRequestDriver | None:
-        """The driver of pull requests, if this merger currently has that role."""
+    def _active_pull_request_driver(self) -> PullRequestDriver | None:
+        """Return the pull request driver if this merger's current role is to deliver pull requests, and otherwise
+        None.
+        """
         return self._pull_requests if self._role is _MergerRole.DELIVERS else None
 
     async def _update_role(self) -> _MergerRole:
@@ -285,4 +307,4 @@ class Merger:
     def _choose_role(self, rules: TaskRules) -> _MergerRole:
         if (rule := self._rule.get_effective_rule(rules)) is None:
             return _MergerRole.MERGES
-        return _MergerRole.STANDS_BY if self._rule.find_obstacle(rule) else _MergerRole.DELIVERS
+        return _MergerRole.STANDS_BY if self._rule.find_delivery_obstacle(rule) else _MergerRole.DELIVERS

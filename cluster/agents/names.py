@@ -13,7 +13,7 @@ from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
-_NOT_ALPHANUMERIC = re.compile(r"[^a-z0-9]+")
+_NOT_ALPHANUMERIC_PATTERN = re.compile(r"[^a-z0-9]+")
 
 
 class ReservedName(NamedTuple):
@@ -51,7 +51,10 @@ def wait_for_lock(path: Path, *, shared: bool = False) -> int:
 
 
 def is_locked(path: Path) -> bool:
-    """Return whether a file is locked exclusively. Two callers that test it at once do not disturb each other."""
+    """Return whether a file is locked exclusively.
+
+    The test uses a shared lock, so two callers that test the file at once do not disturb each other.
+    """
     return _would_block(path, fcntl.LOCK_SH)
 
 
@@ -72,26 +75,26 @@ def _would_block(path: Path, kind: int) -> bool:
     return False
 
 
-def try_lock_name(folder: Path, name: str) -> int | None:
+def try_lock_agent_name(folder: Path, name: str) -> int | None:
     """Lock the name of an agent, and return the lock's descriptor. Return None if the name is in use."""
     return try_lock(folder / f"{name}.lock")
 
 
-def names_in_use(folder: Path) -> list[str]:
+def list_agent_names_in_use(folder: Path) -> list[str]:
     """Return the names of the agents that are running on this machine."""
     return sorted(path.stem for path in folder.glob("*.lock") if is_locked(path))
 
 
 def to_agent_name(program: str) -> str:
     """Derive an agent's name from the path of its program: ``claude`` from ``/usr/bin/claude``."""
-    return _NOT_ALPHANUMERIC.sub("-", Path(program).stem.lower()).strip("-") or "agent"
+    return _NOT_ALPHANUMERIC_PATTERN.sub("-", Path(program).stem.lower()).strip("-") or "agent"
 
 
 def reserve_numbered_names(folder: Path, prefix: str, size: int) -> list[ReservedName]:
     """Reserve the first ``size`` free names among ``prefix-1``, ``prefix-2`` and so on."""
     reserved: list[ReservedName] = []
     for number in count(1):
-        lock = try_lock_name(folder, f"{prefix}-{number}")
+        lock = try_lock_agent_name(folder, f"{prefix}-{number}")
         if lock is not None:
             reserved.append(ReservedName(f"{prefix}-{number}", lock))
         if len(reserved) == size:
@@ -105,7 +108,7 @@ def reserve_name(folder: Path, name: str) -> ReservedName:
     Raises:
         OSError: the name is in use.
     """
-    lock = try_lock_name(folder, name)
+    lock = try_lock_agent_name(folder, name)
     if lock is None:
         raise OSError(f"an agent named {name} is at work already; choose another --name")
     return ReservedName(name, lock)

@@ -28,41 +28,48 @@ from cluster.runtime.watchdog import KILL_GRACE_SECONDS, WATCHDOG_MARK_VARIABLE,
 
 POLL_SECONDS, BUSY_POLL_SECONDS = 0.2, 0.005
 """How often the output is read: normally, and while the reader is behind."""
-FROZEN_SECONDS = 2.0
-"""A longer gap between two polls means that the machine slept or this process was frozen. The gap is not counted."""
+FROZEN_POLL_GAP_SECONDS = 2.0
+"""If two polls of a running command are at least this many seconds apart, the machine has slept or this process was
+frozen.
+
+Such a gap does not count toward the command's running time.
+"""
 LOG_BYTES_MAX = 32 << 20
-"""If the output is longer, the file keeps only the first ``HEAD_BYTES`` and the last ``END_BYTES``."""
+"""If a command prints more than this many bytes, its output file keeps only the first ``HEAD_BYTES`` and the last
+``END_BYTES``.
+"""
 HEAD_BYTES, END_BYTES = 1 << 20, 4 << 20
 LINE_BYTES_MAX, PIPED_LINE_BYTES_MAX = 1 << 20, 64 << 20
-GAP = b"\n[SWOOSH has left out the middle of this output, because it was too long]\n"
+OMITTED_OUTPUT_NOTICE = b"\n[SWOOSH has left out the middle of this output, because it was too long]\n"
 _READ_BYTES, _PIPE_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 16 << 10, 64 << 10, 16 << 10, 64 << 10
 _FOLDER_VARIABLE = "SWOOSH_FOLDER"
-"""The environment variable that contains the path of a command's workspace."""
-_TRACKED: ContextVar[set[int]] = ContextVar("tracked")
+"""This environment variable tells a command the path of its workspace."""
+_TRACKED_COMMAND_PIDS: ContextVar[set[int]] = ContextVar("tracked")
 
 
 @contextmanager
-def track_commands() -> Iterator[set[int]]:
-    """Yield a set that always contains the process ids of the commands that are running for this block.
+def track_command_pids() -> Iterator[set[int]]:
+    """Yield a set that always holds the process ids of the running commands that were started inside the ``with``
+    block.
 
-    That includes the commands of asyncio tasks that the block has started.
+    The set includes the commands of asyncio tasks that the block has started.
     """
-    token = _TRACKED.set(commands := set[int]())
+    token = _TRACKED_COMMAND_PIDS.set(commands := set[int]())
     try:
         yield commands
     finally:
-        _TRACKED.reset(token)
+        _TRACKED_COMMAND_PIDS.reset(token)
 
 
 class OutputFile:
-    """The file that receives everything that a command prints.
+    """Represents the file that receives everything that a command prints.
 
     The constructor empties the file unless ``append`` is set. ``on_line`` receives each line while the command runs,
-    cut off after ``LINE_BYTES_MAX``. If lines come faster than it handles them, it misses some, but never those in the
-    last ``END_BYTES``.
+    cut off after ``LINE_BYTES_MAX``. If lines come faster than ``on_line`` handles them, some lines are skipped, but
+    never those in the last ``END_BYTES``.
 
     Raises:
-        OSError: the file cannot be created.
+        OSError: The file cannot be created.
     """
 
     def __init__(self, path: Path, on_line: Callable[[str], None] | None = None, *, append: bool = False) -> None:
@@ -73,12 +80,15 @@ class OutputFile:
                 file.write(b"\n")
             self._start = file.tell()
 
-    def tail(self, lines: int = LINES, chars: int = CHARS) -> str:
-        """Return the last lines of the output so far, with secrets and control characters removed."""
-        return sanitize_tail(self.raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
+    def read_sanitized_tail(self, lines: int = LINES, chars: int = CHARS) -> str:
+        """Return the last lines of the command's output so far, with secrets and control characters removed."""
+        return sanitize_tail(self.read_raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
 
-    def raw_tail(self, size: int = _TAIL_BYTES) -> str:
-        """Return the last ``size`` bytes of this run's output as text. Start at the beginning of a line if possible."""
+    def read_raw_tail(self, size: int = _TAIL_BYTES) -> str:
+        """Return the last ``size`` bytes of the command's output as unsanitized text.
+
+        Start at the beginning of a line if possible.
+        """
         with suppress(FileNotFoundError), self.path.open("rb") as file:
             end = file.seek(0, os.SEEK_END)
             first = self._start if self._start <= end else 0  # the file may have been shortened
@@ -89,11 +99,14 @@ class OutputFile:
         return ""
 
 
-class Pipes:
-    """A pipe to one command's standard input. Lines can be sent before and while it runs, without blocking.
+class CommandPipes:
+    """Provides a pipe to one command's standard input.
 
-    With ``on_line``, the command's standard output is a pipe too. Each line then arrives complete, immediately, and
-    separate from the standard error, as a protocol requires. It is also copied to the command's ``OutputFile``.
+    Lines can be sent before and while the command runs, without blocking.
+
+    With ``on_line``, the command's standard output is a pipe too. ``on_line`` then gets each line complete,
+    immediately, and separate from the standard error, as a line-based protocol requires. Each line is also copied to
+    the command's ``OutputFile``.
     """
 
     def __init__(self, on_line: Callable[[bytes], None] | None = None) -> None:
@@ -103,15 +116,15 @@ class Pipes:
         self._input: int | None = None
 
     def send(self, line: str) -> None:
-        """Send a line. It is dropped if the command's input is closed."""
+        """Queue ``line`` for the command's standard input. Drop the line if that input is closed."""
         if self.is_open:
             self._unsent += line.encode(errors="replace") + b"\n"
-            self._write()
+            self._write_queued_input()
 
     def close(self) -> None:
         """Close the command's input once all queued lines have been written."""
         self.is_open = False
-        self._write()
+        self._write_queued_input()
 
     @contextmanager
     def connect(self, log: int) -> Iterator[tuple[int, int]]:
@@ -123,40 +136,40 @@ class Pipes:
         with ExitStack() as stack:
             stdin, self._input = os.pipe()
             stack.callback(os.close, stdin)  # while this end is open here, writing to the other one cannot fail
-            stack.callback(self._disconnect)
+            stack.callback(self._close_input_pipe)
             os.set_blocking(self._input, False)
-            self._write()
+            self._write_queued_input()
             stdout = log
             if self._on_line:
                 source, stdout = os.pipe()
                 stack.callback(os.close, source)
                 stack.callback(os.close, stdout)
                 os.set_blocking(source, False)
-                stack.callback(self._read_rest, source, log)
-                loop.add_reader(source, self._read, source, log)
+                stack.callback(self._read_remaining_output, source, log)
+                loop.add_reader(source, self._read_output_lines, source, log)
                 stack.callback(loop.remove_reader, source)
             yield stdin, stdout
 
-    def _write(self) -> None:
+    def _write_queued_input(self) -> None:
         if self._input is None:
             return
         loop = asyncio.get_running_loop()
         with suppress(BlockingIOError):
             del self._unsent[: os.write(self._input, self._unsent)]
         if self._unsent:
-            loop.add_writer(self._input, self._write)
+            loop.add_writer(self._input, self._write_queued_input)
         elif self.is_open:
             loop.remove_writer(self._input)
         else:
-            self._disconnect()
+            self._close_input_pipe()
 
-    def _disconnect(self) -> None:
+    def _close_input_pipe(self) -> None:
         if self._input is not None:
             asyncio.get_running_loop().remove_writer(self._input)
             os.close(self._input)
         self.is_open, self._input = False, None
 
-    def _read(self, source: int, log: int, size: int = _PIPE_BYTES) -> None:
+    def _read_output_lines(self, source: int, log: int, size: int = _PIPE_BYTES) -> None:
         with suppress(BlockingIOError):
             *ends, rest = os.read(source, size).split(b"\n")
             for end in ends:
@@ -166,8 +179,8 @@ class Pipes:
             if len(self._line) > PIPED_LINE_BYTES_MAX:
                 self._emit_line(log)
 
-    def _read_rest(self, source: int, log: int) -> None:
-        self._read(source, log, LINE_BYTES_MAX)  # no pipe holds more
+    def _read_remaining_output(self, source: int, log: int) -> None:
+        self._read_output_lines(source, log, LINE_BYTES_MAX)  # no pipe holds more
         if self._line:
             self._emit_line(log)
 
@@ -191,23 +204,28 @@ class _OutputReader:
         """The disk space between ``HEAD_BYTES`` and this offset has been freed."""
 
     @property
-    def is_behind(self) -> bool:
-        """Whether the file has output that has not been read yet."""
+    def has_unread_output(self) -> bool:
+        """Return whether the command's output file has output that has not been read yet."""
         return self._position < self._size
 
     def poll(self) -> bool:
-        """Read some of the new output. Return whether the command has printed anything since the last poll."""
+        """Read some of the command's new output. Return whether the command has printed anything since the last
+        poll.
+        """
         before, self._size = self._size, os.fstat(self._file).st_size
         if self._size < before:  # `echo > /dev/stdout` empties the file
             self._position, self._line, self._freed = 0, b"", HEAD_BYTES
         is_new = self._size != before
         self.read()
         if self._size - self._freed > LOG_BYTES_MAX - HEAD_BYTES:
-            self._free_middle()
+            self._free_middle_of_file()
         return is_new
 
     def read(self) -> None:
-        """Read the next lines and pass them to ``on_line``. Read only a few, so as not to block the event loop."""
+        """Read the next lines of the command's output, and pass them to the callback ``on_line``.
+
+        Read only a small chunk, so as not to block the event loop.
+        """
         if self._size - self._position > END_BYTES:
             self._position, self._line = self._size - END_BYTES, None
         data = os.pread(self._file, min(_READ_BYTES, self._size - self._position), self._position)
@@ -223,44 +241,48 @@ class _OutputReader:
             self._line += rest
 
     def finish(self) -> None:
-        """Pass an unfinished last line to ``on_line``, and cut the file down to its size limit.
+        """Finish reading after the command has ended: pass an unfinished last line to ``on_line``, and cut the output
+        file down to its size limit.
 
-        If somebody has deleted the file, write it again.
+        If somebody has deleted the output file meanwhile, write the file again.
         """
         if self._line and self._output.on_line:
             self._output.on_line(self._line[:LINE_BYTES_MAX].decode(errors="replace"))
         if self._freed > HEAD_BYTES:
-            self._shorten()
+            self._cut_out_middle_of_file()
         if not self._output.path.exists():
             self._output.path.parent.mkdir(parents=True, exist_ok=True)
             self._output.path.write_bytes(os.pread(self._file, LOG_BYTES_MAX, 0))
 
     def check_disk_space(self) -> None:
-        """Raise OSError if the disk is full. Most programs do not notice that their output is lost."""
+        """Raise ``OSError`` if the disk that holds the command's output file is full.
+
+        Most programs would not notice by themselves that their output is lost.
+        """
         disk = os.fstatvfs(self._file)
         free = (disk.f_bavail if os.geteuid() else disk.f_bfree) * disk.f_frsize
         if disk.f_blocks and free < _FREE_BYTES_MIN:
             folder = self._output.path.parent
             raise OSError(errno.ENOSPC, f"the disk with {folder} is full, so output was lost; free some space there")
 
-    def _free_middle(self) -> None:
-        """Free the disk space of the middle of the file by punching a hole into it.
+    def _free_middle_of_file(self) -> None:
+        """Free the disk space of the middle of the command's output file by punching a hole into the file.
 
-        Unlike truncating the file, this cannot lose output that the command appends meanwhile.
+        Unlike truncating the file, punching a hole cannot lose output that the command appends meanwhile.
         """
         until = self._size - END_BYTES
         until -= until % mmap.ALLOCATIONGRANULARITY
         if system.punch_hole(self._file, self._freed, until):
             self._freed = until
         else:
-            self._shorten()
+            self._cut_out_middle_of_file()
 
-    def _shorten(self) -> None:
+    def _cut_out_middle_of_file(self) -> None:
         start = self._size - END_BYTES
         end = os.pread(self._file, LOG_BYTES_MAX, start)
         os.ftruncate(self._file, HEAD_BYTES)
-        os.write(self._file, GAP + end)
-        removed_bytes = start - HEAD_BYTES - len(GAP)
+        os.write(self._file, OMITTED_OUTPUT_NOTICE + end)
+        removed_bytes = start - HEAD_BYTES - len(OMITTED_OUTPUT_NOTICE)
         self._size, self._position = self._size - removed_bytes, self._position - removed_bytes
 
 
@@ -270,28 +292,28 @@ async def run_command(
     output: OutputFile,
     seconds: float,
     clock: Clock,
-    stdin: Path | Pipes | None = None,
+    stdin: Path | CommandPipes | None = None,
     silence: float | None = None,
     pass_fds: Sequence[int] = (),
     is_hopeless: Callable[[], bool] = lambda: False,
     is_waiting: Callable[[], bool] = lambda: False,
 ) -> CommandExit:
-    """Run a command until it ends, has run for ``seconds``, or has printed nothing for ``silence`` seconds.
+    """Run ``command`` until it ends, has run for ``seconds``, or has printed nothing for ``silence`` seconds.
 
     The command inherits the file descriptors ``pass_fds``. Once ``is_hopeless`` returns True, the command is stopped,
     and counts as having ended with exit code 1. While ``is_waiting`` returns True, the command is waiting for a person
-    and does not count as silent. After such a wait, its duration is added to ``seconds``. Cancelling this call stops
-    the command too.
+    and does not count as silent. After such a wait, the time limit is extended by the length of the wait. Cancelling
+    this call stops the command too.
 
     Raises:
-        OSError: the command could not be started, or the disk is full.
+        OSError: The command could not be started, or the disk is full.
     """
     with (
         output.path.open("a+b", buffering=0) as log,
         stop_tree_if_parent_dies(command.folder, pass_fds) as watchdog,
         ExitStack() as streams,
     ):
-        if isinstance(stdin, Pipes):
+        if isinstance(stdin, CommandPipes):
             source, sink = streams.enter_context(stdin.connect(log.fileno()))
         else:
             source, sink = streams.enter_context((stdin or Path(os.devnull)).open("rb")).fileno(), log.fileno()
@@ -312,7 +334,7 @@ async def run_command(
             pass_fds=pass_fds,
         ).start()
         ended = asyncio.ensure_future(process.wait())
-        tracked = _TRACKED.get(set[int]())
+        tracked = _TRACKED_COMMAND_PIDS.get(set[int]())
         try:
             tracked.add(process.pid)
             watchdog.watch_child(process.pid)
@@ -322,7 +344,7 @@ async def run_command(
             await _stop_process_tree(ProcessTree(process.pid, command.folder, watchdog.mark), ended, clock)
             streams.close()
             reader.poll()
-            while reader.is_behind:
+            while reader.has_unread_output:
                 await clock.sleep(0)
                 reader.read()
             reader.finish()
@@ -343,10 +365,10 @@ async def _wait_for_exit(
     run_seconds = last_output = waited = 0.0
     polled_at = clock.monotonic()
     while True:
-        pause = BUSY_POLL_SECONDS if reader.is_behind else POLL_SECONDS
+        pause = BUSY_POLL_SECONDS if reader.has_unread_output else POLL_SECONDS
         has_ended = await wait_until_deadline(clock, clock.monotonic() + pause, ended)
         before, polled_at = polled_at, clock.monotonic()
-        elapsed = polled_at - before if polled_at - before < FROZEN_SECONDS else pause
+        elapsed = polled_at - before if polled_at - before < FROZEN_POLL_GAP_SECONDS else pause
         run_seconds += elapsed
         if has_ended:
             return CommandExit(

@@ -1,7 +1,7 @@
 """Helps to propose steps that put text from agents and programs on the board.
 
 Such text has already been cleaned according to the built-in policy for secrets (``policy/text.py``), but the nodes may
-have further rules.
+have further rules that forbid it.
 """
 
 from __future__ import annotations
@@ -14,11 +14,17 @@ FORBIDDEN_TEXT_PLACEHOLDER = "the policy of the nodes forbids to show what was p
 
 
 async def propose_with_text(step: Callable[[str], Awaitable[Outcome]], text: str) -> Outcome:
-    """Propose a step with this text. If the nodes' policy forbids the text, propose it with a placeholder instead."""
+    """Propose a step by calling ``step`` with ``text``.
+
+    If the nodes' policy forbids the text, call ``step`` again with a placeholder instead.
+    """
     outcome = await step(text)
     return await step(FORBIDDEN_TEXT_PLACEHOLDER) if isinstance(outcome, Refused) and outcome.findings else outcome
 
 
-def is_refused_by(outcome: Outcome, *guards: str) -> bool:
-    """Return whether one of these guards has refused a step. Other refusals do not show who has claimed a task."""
+def is_refused_by_guard(outcome: Outcome, *guards: str) -> bool:
+    """Return whether ``outcome`` is a refusal by one of the statechart's ``guards``.
+
+    Callers name the guards because other refusals do not show, for example, who has claimed a task.
+    """
     return isinstance(outcome, Refused) and outcome.failing_guard in guards

@@ -24,7 +24,7 @@ from cluster.agents.local.throwaway import remove_abandoned_folders
 from cluster.chaos import remote, report
 from cluster.chaos.command_faults import CommandFaultInjector, FaultCommands, read_fault_commands
 from cluster.chaos.faults import ProgressPrinter, RunAborted
-from cluster.chaos.interference import check_before_run
+from cluster.chaos.interference import check_interference_before_run
 from cluster.chaos.leftovers import (
     LeftoversFile,
     find_recorded_cluster_id,
@@ -51,7 +51,9 @@ from swoosh.text import replace_unprintable
 
 @dataclass(frozen=True, slots=True)
 class _TargetCluster:
-    """Holds the endpoints of an operator's cluster, and the key and token that a run needs there."""
+    """Holds the endpoints of the operator's own cluster that a chaos run tests, and the signing key and read token
+    for that cluster.
+    """
 
     endpoints: list[str]
     key: Key
@@ -127,7 +129,7 @@ def chaos(
         with redirect_stdout(sys.stderr):
             if target:
                 cluster = asyncio.run(_connect_to_cluster(target, remote.SETTLE_SECONDS if has_repaired else 0))
-                asyncio.run(check_before_run(cluster, experiment.plan))
+                asyncio.run(check_interference_before_run(cluster, experiment.plan))
                 _confirm_faults(cluster, experiment, scripts, yes)
                 result = asyncio.run(_run_on_own_cluster(experiment, target, cluster, scripts))
             else:
@@ -150,7 +152,10 @@ def _load_and_check_plan(file: Path | None, possible: Collection[FaultKind]) -> 
 
 
 async def _repair_earlier_runs(target: _TargetCluster | None) -> bool:
-    """Undo the leftovers of earlier runs. Return whether that has changed the operator's cluster."""
+    """Undo the faults and other changes that earlier chaos runs have left behind.
+
+    Return whether the operator's cluster ``target`` was repaired.
+    """
     if remove_abandoned_folders(get_leftovers_folder()):
         print_message("Removed the throwaway cluster of a run that was killed.")
     if target is None or not (cluster_id := find_recorded_cluster_id(target.endpoints)):
@@ -162,7 +167,9 @@ async def _repair_earlier_runs(target: _TargetCluster | None) -> bool:
 
 
 def _describe_other_leftovers() -> str:
-    """Describe the leftovers of earlier runs in clusters that this run does not name, or names by other addresses."""
+    """Describe the unrepaired faults and open projects that earlier chaos runs have left in other clusters, with
+    the commands that repair them. A cluster that this run reaches by different addresses counts as another cluster.
+    """
     lines = []
     for left in list_unrepaired_leftovers():
         what = f"a fault of {', '.join(each.node for each in left.undo)}" if left.undo else "open projects"
@@ -173,7 +180,7 @@ def _describe_other_leftovers() -> str:
 
 
 async def _connect_to_cluster(target: _TargetCluster, seconds: float) -> ObservedCluster:
-    cluster = await remote.find_nodes(target.endpoints, target.token, seconds)
+    cluster = await remote.discover_cluster(target.endpoints, target.token, seconds)
     async with Client(target.endpoints, token=target.token) as client:
         try:
             await client.state()

@@ -1,6 +1,7 @@
-"""Causes faults with the operator's own shell commands.
+"""Causes faults by running the operator's own shell commands.
 
-A command learns of its node only through variables, so no name or address is ever read as shell code.
+A command receives the name and address of its target node only through environment variables, so these values are never
+interpreted as shell code.
 """
 
 from __future__ import annotations
@@ -29,15 +30,24 @@ from swoosh import text
 _PROCESS_ENDING_FAULTS = frozenset({FaultKind.KILL, FaultKind.STOP, FaultKind.POWER_CUT})
 _PARTITION_FAULTS = frozenset({FaultKind.ISOLATE, FaultKind.MUTE, FaultKind.DEAFEN})
 COMMAND_FAULTS = _PROCESS_ENDING_FAULTS | _PARTITION_FAULTS | {FaultKind.PAUSE}
-"""These faults affect single nodes, and their effect is visible from outside."""
+"""Lists the kinds of fault that an operator's shell commands can cause.
+
+They affect single nodes, and their effect is visible from outside.
+"""
 NODE_RECOVERY_TIMEOUT_SECONDS = 5 * READY_TIMEOUT_SECONDS
-"""A node may take this long to come back. Its machine may have to boot, and a large store is verified first."""
+"""Is the time that a node may take to come back after a fault.
+
+It is long, because the node's machine may have to boot, and a large store is verified at startup.
+"""
 
 ShellScript = Annotated[str, msgspec.Meta(min_length=1)]
 
 
 class FaultCommands(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Holds the commands that cause and undo one kind of fault. ``timeout`` is the limit for each, in seconds."""
+    """Holds the shell commands that cause and undo one kind of fault.
+
+    ``timeout`` is the time limit for each command, in seconds.
+    """
 
     cause: ShellScript
     undo: ShellScript
@@ -65,9 +75,10 @@ def read_fault_commands(path: Path) -> dict[FaultKind, FaultCommands]:
 
 
 class CommandFaultInjector(FaultInjector[ObservedCluster]):
-    """Runs the commands of each fault.
+    """Injects faults by running the operator's shell commands.
 
-    The undo command is stored in ``record`` before the fault begins, and stays there until it has succeeded.
+    Before a fault begins, its undo command is stored in the file ``record``. The undo command stays in that file until
+    it has run successfully.
     """
 
     def __init__(
@@ -97,18 +108,24 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
         if failures:
             raise RunAborted(f"{failures[0]}\nIts undo has succeeded. Correct `cause` under [{step.do}], and run again")
         await self.cluster.wait_until_up(*fault.nodes)
-        self._check_own_effect(fault, started, await self._read_start_times(fault.nodes))
+        self._check_restarts_match_fault(fault, started, await self._read_start_times(fault.nodes))
 
     async def _read_start_times(self, nodes: Sequence[str]) -> dict[str, int]:
-        """Return when the process of each node has started. Older releases do not report that."""
+        """Return the time at which each node's process started, in milliseconds.
+
+        Leave out nodes of older releases, which do not report that time.
+        """
         reports = {node: await self.cluster.fetch_status_report(node) for node in nodes}
         return {node: report["started_ms"] for node, report in reports.items() if "started_ms" in report}
 
-    def _check_own_effect(self, fault: InjectedFault, before: Mapping[str, int], after: Mapping[str, int]) -> None:
-        """Mark a fault as ineffective if something else explains what was seen.
+    def _check_restarts_match_fault(
+        self, fault: InjectedFault, before: Mapping[str, int], after: Mapping[str, int]
+    ) -> None:
+        """Mark ``fault`` as ineffective if the nodes' start times ``before`` and ``after`` it do not fit the kind of
+        fault.
 
-        A node that restarts is silent and misses its peers for a while, also if it was never paused or cut off. And one
-        that is silent need not have ended.
+        A fault that ends a process must lead to a restart, since a node can be silent without having ended. Any other
+        fault must not, since a restarting node is silent and misses its peers even if it was never paused or cut off.
         """
         for node in sorted(before.keys() & after.keys()):
             has_restarted = before[node] != after[node]
@@ -123,8 +140,10 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
         return NodeShellCommand(node, script, os.getcwd(), variables, seconds)
 
     async def _watch_for_effect(self, fault: InjectedFault) -> None:
-        """Poll for the fault's effect while it lasts, since a supervisor may restart a node before the fault is
-        undone.
+        """Poll the nodes while ``fault`` lasts, and mark the fault as effective once each of its nodes was seen to be
+        affected.
+
+        One check at the end would not be enough, since a supervisor may restart a node before the fault is undone.
         """
         unaffected = set(fault.nodes)
         while unaffected:
@@ -141,10 +160,12 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
 
 
 async def run_undo_commands(record: LeftoversFile, earlier: Sequence[str] = ()) -> None:
-    """Run every undo command in the record, even after one has failed. Those that fail stay in the record.
+    """Run every undo command in the leftovers file ``record``, and go on if a command fails.
+
+    Failed commands stay in the file.
 
     Raises:
-        RunAborted: A command has failed. The message begins with the ``earlier`` failures.
+        RunAborted: A command has failed. The message begins with the failure messages in ``earlier``.
     """
     failures = []
     for command in list(record.left.undo):
@@ -164,7 +185,9 @@ async def run_undo_commands(record: LeftoversFile, earlier: Sequence[str] = ()) 
 
 
 async def run_fault_command(command: NodeShellCommand) -> None:
-    """Run a command until it exits. Processes that it leaves running, such as a node that it started, keep running.
+    """Run a shell command that causes or undoes a fault, and wait until it exits.
+
+    Processes that the command leaves behind, such as a restarted node, keep running.
 
     Raises:
         RunAborted: The command has failed or timed out.

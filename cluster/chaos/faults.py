@@ -1,4 +1,4 @@
-"""Carries out the steps of a plan, and records when each fault happened and whether it had an effect."""
+"""Carries out the steps of a chaos plan, and records when each fault happened and whether it had an effect."""
 
 from __future__ import annotations
 
@@ -25,8 +25,9 @@ N = TypeVar("N", bound=ObservedCluster)
 
 
 class RunAborted(Exception):
-    """Signals that the run cannot continue, though the cluster is not at fault. The message says why, and what to
-    do.
+    """Signals that a chaos run cannot continue, for a reason that is not the cluster's failure.
+
+    The message gives the reason, and says what to do.
     """
 
 
@@ -61,9 +62,9 @@ class InjectedFault(msgspec.Struct):
 
 
 class ProgressPrinter:
-    """Prints the progress of a run.
+    """Prints the progress of a chaos run.
 
-    It ignores write errors, so that a run ends cleanly even if its terminal or pipe is gone.
+    Write errors are ignored, so that the run ends cleanly even if its terminal or pipe is gone.
     """
 
     def print_progress(self, text: str) -> None:
@@ -99,11 +100,14 @@ class FaultInjector(ABC, Generic[N]):
                 await self.run_step_once(step, number)
 
     async def run_step_once(self, step: FaultStep, number: int = 0) -> None:
-        """Cause a fault, wait for its duration, and end it. ``number`` says how often this step has run before."""
+        """Cause the fault of ``step``, wait for the step's duration, and end the fault.
+
+        ``number`` says how often this step has run before.
+        """
         try:
             fault = await self.cause(step, number)
         except UnsupportedOnMachine as reason:
-            self.record_skipped(step.do, reason)
+            self.record_skipped_step(step.do, reason)
             return
         try:
             self.teller.print_progress(f"{step.do} {', '.join(fault.nodes)} {fault.said}")
@@ -114,13 +118,13 @@ class FaultInjector(ABC, Generic[N]):
         if step.settle:
             await self.cluster.wait_until_ready(READY_TIMEOUT_SECONDS)
 
-    def record_skipped(self, what: str, reason: UnsupportedOnMachine) -> None:
+    def record_skipped_step(self, what: str, reason: UnsupportedOnMachine) -> None:
         """Record a step that this machine cannot run, with the reason."""
         self.skipped.append(f"{what}: {reason}")
         self.teller.print_progress(f"skipped {self.skipped[-1]}")
 
     async def cause(self, step: FaultStep, number: int = 0) -> InjectedFault:
-        """Cause a fault, which lasts until ``end`` is called.
+        """Cause the fault of ``step``, and return its record. The fault lasts until that record is passed to ``end``.
 
         Raises:
             UnsupportedOnMachine: This machine cannot cause the fault.

@@ -1,6 +1,8 @@
-"""Finds what an operator's cluster does by design, and what would make a correct history look wrong.
+"""Detects normal activity in an operator's cluster, such as the removal of old records, that would make a correct
+history of a chaos run look wrong.
 
-The checker needs every record and idempotency key of a run, and one set of nodes. A run without them is invalid.
+The consistency checker needs every record and idempotency key of the run, and an unchanged set of nodes. A run without
+them is invalid.
 """
 
 from __future__ import annotations
@@ -19,24 +21,28 @@ from swoosh.proposal import CLUSTER
 from swoosh.state import LedgerHorizonsRegion, MembersRegion, RetentionRegion, SettingsRegion
 
 R = TypeVar("R")
-_ADVICE = "set a longer one for the time of the run, with `swoosh retention set`"
+_RETENTION_PERIOD_ADVICE = "set a longer one for the time of the run, with `swoosh retention set`"
 
 
-async def check_before_run(cluster: ObservedCluster, plan: Plan) -> None:
-    """Raise Aborted if it is certain that the run could not be judged, so that no fault is caused in vain."""
+async def check_interference_before_run(cluster: ObservedCluster, plan: Plan) -> None:
+    """Raise ``RunAborted`` if the chaos run could not be judged, because the retention period is shorter than the
+    run or the cluster's members are changing. This avoids causing faults in vain.
+    """
     planned_ms = 1000 * sum((step.after + step.hold) * step.times for step in plan.steps)
     async with Client(cluster.endpoints, token=cluster.token) as client:
         policy = (await _read_region(client, CLUSTER, "Settings", SettingsRegion)).retention
         if policy and policy.period_ms <= planned_ms:
             raise RunAborted(
                 f"no fault was caused, because the retention period of {duration_text(policy.period_ms)} is shorter "
-                f"than the run, whose records and keys the check needs; {_ADVICE}"
+                f"than the run, whose records and keys the check needs; {_RETENTION_PERIOD_ADVICE}"
             )
-        await _check_members(client, cluster)
+        await _require_unchanged_members(client, cluster)
 
 
-async def check_after_run(cluster: ObservedCluster, projects: Sequence[str]) -> None:
-    """Raise Aborted if the history cannot be judged. Call this after the records have been read."""
+async def check_interference_after_run(cluster: ObservedCluster, projects: Sequence[str]) -> None:
+    """Raise ``RunAborted`` if the chaos run's history cannot be judged, because records of ``projects`` were
+    removed or the cluster's members have changed. Call this function after the nodes' records have been read.
+    """
     async with Client(cluster.endpoints, token=cluster.token) as client:
         horizons = (await _read_region(client, CLUSTER, "Ledgers", LedgerHorizonsRegion)).horizons
         for project in projects:
@@ -46,12 +52,12 @@ async def check_after_run(cluster: ObservedCluster, projects: Sequence[str]) -> 
             if retention.removed:
                 raise RunAborted(
                     f"the history was not checked, because records of {project} have left after their retention "
-                    f"period; {_ADVICE}"
+                    f"period; {_RETENTION_PERIOD_ADVICE}"
                 )
-        await _check_members(client, cluster)
+        await _require_unchanged_members(client, cluster)
 
 
-async def _check_members(client: Client, cluster: ObservedCluster) -> None:
+async def _require_unchanged_members(client: Client, cluster: ObservedCluster) -> None:
     members = await _read_region(client, CLUSTER, "Members", MembersRegion)
     if members.change or members.nodes.keys() != cluster.nodes.keys():
         raise RunAborted(
@@ -60,6 +66,9 @@ async def _check_members(client: Client, cluster: ObservedCluster) -> None:
 
 
 async def _read_region(client: Client, project: str, name: str, kind: type[R]) -> R:
-    """Read a region from any node's own copy, which works without a leader too."""
+    """Read the region ``name`` of a project's state from any node's local copy.
+
+    Such a read works even if the cluster has no leader.
+    """
     state = await client.state(project, projection=[name], consistency="local")
     return msgspec.convert(state.projection.get(name, {}) if state else {}, kind)

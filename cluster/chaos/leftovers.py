@@ -1,4 +1,6 @@
-"""Stores how to undo each change before a run makes it, so that the next run can clean up after one that was killed."""
+"""Stores how to undo each change before a chaos run makes that change, so that the next run can clean up after a
+killed run.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +26,10 @@ class NodeShellCommand(msgspec.Struct, frozen=True):
     seconds: float
 
 
-class Leftovers(msgspec.Struct):
-    """Lists a run's changes to an operator's cluster: the faults to undo, and the projects to close."""
+class ChaosRunLeftovers(msgspec.Struct):
+    """Lists the changes that a chaos run has made to an operator's cluster: the faults to undo, and the projects to
+    close.
+    """
 
     cluster_id: str
     endpoints: list[str]
@@ -34,19 +38,25 @@ class Leftovers(msgspec.Struct):
 
 
 class LeftoversFile:
-    """Manages the locked file with the ``Leftovers`` of one cluster. Only one run at a time can open it."""
+    """Manages the locked file that lists the faults to undo and the projects to close in one cluster.
+
+    Only one chaos run at a time can open the file.
+    """
 
     def __init__(self, cluster_id: str, endpoints: list[str]) -> None:
-        """Lock and read the file. Raise ``RunAborted`` if another run has locked it, or if it is damaged."""
+        """Lock and read the cluster's leftovers file.
+
+        Raise ``RunAborted`` if another chaos run has locked the file, or if the file is damaged.
+        """
         self.path = get_leftovers_folder() / f"{cluster_id.encode().hex()[:128]}.json"
         lock = try_lock(self.path.with_suffix(".lock"))
         if lock is None:
             raise RunAborted("another `swoosh chaos` is running against this cluster; wait for it, or stop it")
         self._lock = lock
-        self.left = _read_leftovers(self.path) if self.path.exists() else Leftovers(cluster_id, endpoints)
+        self.left = _read_leftovers(self.path) if self.path.exists() else ChaosRunLeftovers(cluster_id, endpoints)
 
     def store(self) -> None:
-        """Write the leftovers to disk, or remove the file if there are none."""
+        """Write the faults to undo and the projects to close to disk. Delete the file if both lists are empty."""
         if self.left.undo or self.left.projects:
             with replace_file_atomically(self.path) as draft:
                 draft.write_bytes(msgspec.json.format(msgspec.json.encode(self.left)))
@@ -59,21 +69,25 @@ class LeftoversFile:
 
 
 def get_leftovers_folder() -> Path:
-    """Return the folder for files that must outlive a run."""
+    """Return the folder in which chaos runs record what they leave behind, so that a later run can clean up."""
     return command_state_folder("chaos")
 
 
 def find_recorded_cluster_id(endpoints: list[str]) -> str | None:
-    """Find the id of a cluster with leftovers at one of these endpoints.
+    """Return the id of the cluster at ``endpoints`` in which an earlier chaos run has left faults or open projects.
 
-    Its nodes are not asked, since all may be down.
+    Return None if no such cluster is recorded.
+
+    Only the leftovers files are read, since all the cluster's nodes may be down.
     """
     found = map(_read_leftovers, sorted(get_leftovers_folder().glob("*.json")))
     return next((left.cluster_id for left in found if set(left.endpoints) & set(endpoints)), None)
 
 
-def list_unrepaired_leftovers() -> list[Leftovers]:
-    """List the leftovers of runs that have ended."""
+def list_unrepaired_leftovers() -> list[ChaosRunLeftovers]:
+    """List the faults and open projects that finished or killed chaos runs have left behind, with one item for each
+    cluster.
+    """
     return [
         _read_leftovers(path)
         for path in sorted(get_leftovers_folder().glob("*.json"))
@@ -81,8 +95,8 @@ def list_unrepaired_leftovers() -> list[Leftovers]:
     ]
 
 
-def _read_leftovers(path: Path) -> Leftovers:
+def _read_leftovers(path: Path) -> ChaosRunLeftovers:
     try:
-        return msgspec.json.decode(path.read_bytes(), type=Leftovers)
+        return msgspec.json.decode(path.read_bytes(), type=ChaosRunLeftovers)
     except DECODE_OR_DEPTH_ERRORS as error:
         raise RunAborted(f"{path} is damaged ({error}); undo the faults that it names by hand, and delete it") from None

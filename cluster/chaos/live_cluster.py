@@ -1,7 +1,8 @@
 """Runs a real cluster on this machine, with processes, disks and sockets, using the same commands as an operator.
 
-It only does what an operator can do: start, kill and query nodes. It never changes a node's internals. The nodes' logs
-are in the cluster's directory. ``close`` ends all processes. The caller decides on which network and disk a node runs.
+This module only does what an operator can do: start, kill and query nodes. It never changes a node's internals. The
+nodes' logs are in the cluster's directory. ``LiveCluster.close`` ends all processes. The caller decides on which
+network and disk a node runs.
 """
 
 from __future__ import annotations
@@ -48,14 +49,19 @@ class LiveCluster(ObservedCluster):
 
     @classmethod
     def create(cls, directory: Path, *options: str, nodes: int = 3, version: Path = PACKAGE_ROOT) -> LiveCluster:
-        """Make a cluster with ``swoosh init`` on free ports; ``options`` are passed to init. ``version`` is the folder
-        of the version that makes it."""
+        """Create a cluster on free ports by running ``swoosh init`` with the extra ``options``.
+
+        ``version`` is the folder of the SWOOSH version that runs the command.
+        """
         ports = ("--base-port", find_free_base_port(nodes))
         run_swoosh_checked("init", directory, "--nodes", nodes, *ports, *options, version=version)
         return cls(directory)
 
     def add_node(self, node: str, url: str) -> None:
-        """Register a node whose directory ``swoosh member change`` creates. Do not start it."""
+        """Add a node to this object's list of nodes, without starting it.
+
+        The node's directory is created separately, by ``swoosh member change``.
+        """
         self.nodes[node], self.commands[node], self.environment[node] = url, [], {}
         self._configs[node] = self.directory / node / "swoosh.toml"
 
@@ -86,7 +92,7 @@ class LiveCluster(ObservedCluster):
             replace_file(path, f"{path.read_text()}\n{section}\n".encode())
 
     def write_sealed_file(self, name: str, text: str) -> None:
-        """Give every node a sealed file, as ``swoosh keys seal`` does."""
+        """Write ``text`` to an encrypted file ``name`` in every node's directory, as ``swoosh keys seal`` does."""
         for home in map(self.get_node_directory, self.nodes):
             (home / name).write_bytes(
                 secret_files.encrypt_for_recipients(
@@ -95,7 +101,9 @@ class LiveCluster(ObservedCluster):
             )
 
     def start(self, *nodes: str, environment: Mapping[str, str] | None = None, options: Sequence[str] = ()) -> None:
-        """Start these nodes, or all, with extra variables and options. They may not be ready yet when this returns."""
+        """Start ``nodes``, or all nodes if none is given, with the extra ``environment`` variables and command-line
+        ``options``. Do not wait until the nodes are ready.
+        """
         for node in nodes or self.nodes:
             serve = build_serve_command(self._configs[node], self.versions.get(node, PACKAGE_ROOT))
             command = [*self.commands[node], *serve, *options]
@@ -111,21 +119,25 @@ class LiveCluster(ObservedCluster):
     swoosh = staticmethod(swoosh)
 
     def run_cluster_command(self, *words: object, answer: str = "", **whom: Any) -> subprocess.CompletedProcess[str]:
-        """Run a ``swoosh`` command against the nodes, as an admin by default.
+        """Run a ``swoosh`` command against the cluster's nodes, signed with the admin's key by default.
 
-        ``whom`` is passed to ``build_client_options``.
+        ``answer`` is sent to the command's standard input. The keyword arguments ``whom`` choose the key and the nodes,
+        as in ``build_client_options``.
         """
         return swoosh(*words, *self.build_client_options(**{"key": "admin", **whom}), answer=answer)
 
     def build_client_options(self, key: str = "", via: Sequence[str] = ()) -> list[str]:
-        """Build the options that make a command sign with ``key``, if given, and contact the nodes ``via``, or all
-        nodes.
+        """Build the command-line options that make a ``swoosh`` command contact the nodes ``via``, or all nodes if
+        ``via`` is empty. If ``key`` is given, the command signs with the key of that name.
         """
         signed = ["--key", str(self.keys / f"{key}.pem")] if key else []
         return signed + [word for node in via or self.nodes for word in ("--endpoint", self.nodes[node])]
 
     def kill(self, *nodes: str) -> None:
-        """Send SIGKILL to all of them at once, and to what they started. What a process had not written is lost."""
+        """Kill ``nodes`` and their child processes at once with SIGKILL.
+
+        Data that a process has not yet written is lost.
+        """
         programs = [self._running.pop(node) for node in nodes]
         for each in programs:
             each.send_signal(signal.SIGKILL)
@@ -153,7 +165,7 @@ class LiveCluster(ObservedCluster):
         self._running[node].send_signal(signal.SIGSTOP)
 
     def resume(self, node: str) -> None:
-        """Send SIGCONT."""
+        """Send SIGCONT to a paused node, so that it continues."""
         self._running[node].send_signal(signal.SIGCONT)
 
     def pid(self, node: str) -> int:
@@ -178,7 +190,7 @@ class LiveCluster(ObservedCluster):
         return code
 
     def close(self) -> None:
-        """End every process that still runs."""
+        """Kill every node that is still running."""
         self.kill(*self.running)
 
     def get_log_path(self, node: str) -> Path:
@@ -200,7 +212,10 @@ class LiveCluster(ObservedCluster):
     # --- asking -------------------------------------------------------------------------------------------------------
 
     def load_key(self, name: str) -> Key:
-        """Load a key that init created: admin, operator, policy, proposer, provider, agent-1..3 or elector-1..3."""
+        """Load the key ``name``, which ``swoosh init`` created.
+
+        The names are admin, operator, policy, proposer, provider, agent-1 to agent-3, and elector-1 to elector-3.
+        """
         return Key.load(self.keys / f"{name}.pem")
 
     @asynccontextmanager

@@ -28,9 +28,10 @@ class NetworkLinks(Protocol):
 
 
 class LocalFaultInjector(FaultInjector[LiveCluster]):
-    """Injects faults into a local cluster.
+    """Injects faults into a cluster on this machine.
 
-    Each fault has a method of the same name, which causes the fault before its ``yield`` and ends it afterwards.
+    Each kind of fault has a generator method of the same name, which causes the fault before its ``yield`` and ends the
+    fault afterwards.
     """
 
     def __init__(self, cluster: LiveCluster, network: NetworkLinks, seed: int = 0) -> None:
@@ -47,9 +48,10 @@ class LocalFaultInjector(FaultInjector[LiveCluster]):
         await self._start(*fault.nodes)
 
     async def _start(self, *nodes: str) -> None:
-        """Start those nodes that are not running, and wait until they respond.
+        """Start any of ``nodes`` that is not running, and wait until all of them respond.
 
-        A fault ends only then, so that the interpreter's startup does not count as recovery time.
+        A fault counts as ended only when this method returns, so that Python's startup time does not count as the
+        cluster's recovery time.
         """
         if missing := [node for node in nodes if node not in self.cluster.running]:
             self.cluster.start(*missing)
@@ -112,7 +114,9 @@ class LocalFaultInjector(FaultInjector[LiveCluster]):
 def choose_links_to_cut(
     do: FaultKind, targets: Sequence[str], nodes: Sequence[str], chance: random.Random
 ) -> list[tuple[str, str]]:
-    """Return the links that the fault cuts, as (source, target) pairs."""
+    """Return the directed network links that a fault of kind ``do`` on the nodes ``targets`` cuts, as (sender,
+    receiver) pairs.
+    """
     others = [node for node in nodes if node not in targets]
     match do:
         case FaultKind.MUTE:

@@ -45,7 +45,10 @@ class ObservedCluster:
         return None
 
     def format_log_tails(self, lines: int = 10) -> str:
-        """Format the last lines of every log that is readable from this machine, for an error message."""
+        """Format the last lines of every node's log that is readable from this machine, for an error message.
+
+        This base class can read no logs, and returns an empty string.
+        """
         return ""
 
     async def survey(self, project: str = "default", *, within: float = SURVEY_TIMEOUT_SECONDS) -> ClusterSurvey:
@@ -77,8 +80,9 @@ class ObservedCluster:
         await self.wait_for(f"{', '.join(nodes)} to answer", up, timeout)
 
     async def wait_for_agreement(self, timeout: float = 60.0, *, nodes: int | None = None) -> ClusterSurvey:
-        """Wait until ``nodes`` nodes have the same state at the same index. The default is all, including stopped
-        ones."""
+        """Wait until at least ``nodes`` nodes have the same state at the same log index, and return the survey that
+        shows it. By default, all nodes must agree, including stopped nodes.
+        """
         wanted = len(self.nodes) if nodes is None else nodes
 
         async def agreed() -> ClusterSurvey | None:

@@ -11,7 +11,7 @@ from cluster.chaos.checker.agreement import NodeDump
 from cluster.chaos.checker.history import Attempt
 from cluster.chaos.checker.recording import HistoryJournal, fetch_node_records
 from cluster.chaos.faults import FaultInjector, N, RunAborted
-from cluster.chaos.interference import check_after_run
+from cluster.chaos.interference import check_interference_after_run
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
 from cluster.chaos.result import ChaosResult, judge_run, list_accepted_attempts
@@ -26,7 +26,9 @@ WARM_UP_SECONDS, CATCH_UP_SECONDS = 20.0, 30.0
 
 @dataclass(frozen=True, slots=True)
 class ChaosExperiment:
-    """Holds a plan, its seed, the prefix of its projects' names, and the command that repeats it."""
+    """Holds a chaos plan with its random seed, the name prefix of the projects that the run creates, and the
+    command line that repeats the run.
+    """
 
     plan: Plan
     seed: int
@@ -40,7 +42,9 @@ class ChaosExperiment:
     async def run(
         self, injector: FaultInjector[N], key: Key, network: str, stopped: asyncio.Future[object]
     ) -> ChaosResult:
-        """Carry out the plan with an operator's key, and judge the history. ``stopped`` ends it early."""
+        """Carry out the chaos plan, signing with the operator's ``key``, and return the verdict on the recorded
+        history. The run ends early if the future ``stopped`` completes.
+        """
         cluster, journal = injector.cluster, HistoryJournal()
         observed = await observe_run(
             self.plan,
@@ -68,7 +72,7 @@ class ChaosExperiment:
 async def _wait_for_first_write(journal: HistoryJournal) -> None:
     """Wait until the cluster accepts a change from the callers.
 
-    Raise ``RunAborted`` if it accepts none, since faults would then do harm and prove nothing.
+    Raise ``RunAborted`` if no change is accepted in time, since faults would then do harm and prove nothing.
     """
     deadline = time.monotonic() + WARM_UP_SECONDS
     while not any(each.transition != "PROJECT_CREATED" for each in list_accepted_attempts(journal.events)):
@@ -83,9 +87,11 @@ async def _wait_for_first_write(journal: HistoryJournal) -> None:
 
 
 async def _fetch_converged_records(cluster: ObservedCluster, projects: Sequence[str]) -> dict[str, NodeDump]:
-    """Fetch these projects' records from each responding node, once all copies are equal or have had time to catch up.
+    """Fetch the records of ``projects`` from each responding node, once all nodes' copies are equal or the nodes have
+    had time to catch up.
 
-    State hashes cannot show that, because they keep changing in a cluster that serves other clients.
+    The records themselves are compared, because the nodes' state hashes keep changing in a cluster that serves other
+    clients.
     """
     deadline = time.monotonic() + CATCH_UP_SECONDS
     while True:
@@ -99,7 +105,7 @@ async def _fetch_converged_records(cluster: ObservedCluster, projects: Sequence[
                 raise ValueError("no node answers")
             first, *others = dumps.values()
             if all(each == first for each in others) or time.monotonic() > deadline:
-                await check_after_run(cluster, projects)
+                await check_interference_after_run(cluster, projects)
                 return dumps
         except (ResponseLost, RequestNotSent, ClientError, ValueError) as error:
             if time.monotonic() > deadline:

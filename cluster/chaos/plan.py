@@ -1,7 +1,7 @@
-"""Reads a plan, which lists the faults of a run. It never contains a command, so it is safe to share.
+"""Reads a chaos plan, which lists the faults of a run. A plan never contains a shell command, so it is safe to share.
 
-A plan is a list of steps, carried out one after another while callers propose. Each step causes a fault, waits, and
-repairs it. faults.py carries them out.
+A plan is a list of steps, which are carried out one after another while callers send proposals. Each step causes a
+fault, waits, and repairs the fault. faults.py carries out the steps.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from swoosh import text
 
 
 class FaultKind(StrEnum):
-    """Lists the faults that a step can cause."""
+    """Lists the kinds of fault that a step of a chaos plan can cause."""
 
     KILL = "kill"
     STOP = "stop"
@@ -57,7 +57,7 @@ class FaultKind(StrEnum):
 
 
 class FaultTarget(StrEnum):
-    """Says which nodes a fault affects. They are chosen when the step begins."""
+    """Says which nodes a fault affects. The actual nodes are chosen when the plan's step begins."""
 
     ANY = "any"
     LEADER = "leader"
@@ -79,18 +79,25 @@ class StoreFileKind(StrEnum):
 
 
 PARTITION_FAULTS = frozenset({FaultKind.ISOLATE, FaultKind.MUTE, FaultKind.DEAFEN, FaultKind.HALVE, FaultKind.BRIDGE})
-"""These faults stop all traffic on some links."""
+"""Lists the kinds of fault that stop all traffic on some network links between nodes."""
 NETWORK_FAULTS = PARTITION_FAULTS | {FaultKind.FLAP, FaultKind.SLOW}
-"""These faults need links between the nodes that the run controls."""
+"""Lists the kinds of fault that are possible only if the chaos run controls the network links between the nodes."""
 FILE_SYSTEM_FAULTS = frozenset({FaultKind.POWER_CUT, FaultKind.FILL, FaultKind.READ_ONLY})
-"""These faults need a separate file system for each node."""
+"""Lists the kinds of fault that need a separate file system for each node."""
 DESTRUCTIVE_FAULTS = frozenset(
     {FaultKind.FLIP, FaultKind.CUT_TAIL, FaultKind.WIPE, FaultKind.ROLL_BACK, FaultKind.SWAP, FaultKind.REPLACE}
 )
-"""After these faults, a node can only return as a new member of the cluster."""
+"""Lists the kinds of fault that destroy a node's stored data.
+
+After such a fault, the node can only return as a new member of the cluster.
+"""
 
 ALLOWED_EXIT_CODES = (*ExitCode.__members__, *({"ROLLED_BACK"} - set(ExitCode.__members__)))
-"""A plan may name these exit codes. A build that does not notice a rolled-back disk fails the plan that tests this."""
+"""Lists the exit codes that a chaos plan may expect of a node.
+
+ROLLED_BACK is allowed even in a build that lacks this code, so that such a build fails the plan that tests a
+rolled-back disk.
+"""
 
 
 class _PlanStruct(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename={"hold": "for"}):
@@ -175,12 +182,14 @@ class Plan(_PlanStruct, frozen=True, kw_only=True):
 
     @property
     def fault_kinds(self) -> frozenset[FaultKind]:
-        """Return the kinds of fault that the steps cause, for which the nodes must be prepared."""
+        """Return the kinds of fault that the plan's steps cause. The cluster must be set up to allow each of them."""
         return frozenset(step.do for step in self.steps)
 
 
 def build_default_plan(possible: Collection[FaultKind]) -> Plan:
-    """Build a plan that applies each possible common fault to the leader, under a load that leaves room for other
+    """Build the chaos plan that is used if the user gives none.
+
+    It applies each common kind of fault that is in ``possible`` to the leader, under a load that leaves room for other
     clients.
     """
     usual = [
@@ -195,7 +204,7 @@ def build_default_plan(possible: Collection[FaultKind]) -> Plan:
 
 
 class InvalidChaosPlan(Exception):
-    """Signals an invalid plan. The message says where the problem is and what it is."""
+    """Signals that a chaos plan is invalid. The message describes the problem and its location."""
 
 
 def read_chaos_plan(path: Path) -> Plan:

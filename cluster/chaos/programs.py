@@ -28,12 +28,17 @@ from cluster.runtime.watchdog import kill_child_if_parent_dies
 
 SWOOSH_COMMAND = build_swoosh_command()
 COMMAND_TIMEOUT_SECONDS = 180.0
-"""A command may take this long. A snapshot may have to wait for a minute, and then for its check."""
+"""Is the time limit for one ``swoosh`` command.
+
+It is long, because ``swoosh snapshot`` may have to wait for a minute, and then for the snapshot's verification.
+"""
 LOOPBACK = "127.0.0.1"
 START_SECONDS, END_SECONDS = 30.0, 60.0
 POLL_INTERVAL_SECONDS = 0.02
 BASE_PORTS = [base for base in range(20_000, FIRST_WORKSPACE_PORT, 10) if base // PEER_PORT_OFFSET % 2 == 0]
-"""Each base port stands for the ten ports after it. Every other block of a hundred ports is left free for peer
+"""Lists the base ports for test clusters.
+
+A cluster uses the ten ports after its base port. Every other block of a hundred ports is left free for the nodes' peer
 ports.
 """
 MAX_PORT_RESERVATIONS = 24
@@ -93,13 +98,14 @@ def run_swoosh_checked(*words: object, **how: Any) -> str:
 
 
 class BackgroundProgram:
-    """Runs a command in its own terminal session.
+    """Runs a command in the background, by default in its own terminal session.
 
-    Without a ``log``, it shares this process's output. It listens on ``ports``, if any.
+    The program's output goes to the file ``log``, or to this process's output if ``log`` is None. ``ports`` are the
+    ports on which the program listens.
 
-    Linux shares the processors equally among sessions, regardless of the priorities in them. So a program with
-    ``apart`` false stays in this session, where its background work yields to the other programs. A program with
-    ``has_watchdog`` is killed if this process dies.
+    If ``apart`` is false, the program stays in this process's session, so that its low-priority work yields to the
+    other programs. In separate sessions it would not, because Linux shares the processors equally among sessions. If
+    ``has_watchdog`` is set, the program is killed when this process dies.
     """
 
     def __init__(
@@ -161,7 +167,7 @@ class BackgroundProgram:
         self._process.send_signal(how)
 
     def signal_and_wait(self, how: signal.Signals = signal.SIGTERM) -> int:
-        """End the program with this signal, and return its exit code.
+        """Send the signal ``how`` to the program, wait until the program exits, and return its exit code.
 
         Raises:
             subprocess.TimeoutExpired: The program did not exit.
@@ -232,21 +238,26 @@ def find_free_ports(count: int) -> list[int]:
 
 
 def find_free_base_port(nodes: int) -> int:
-    """Find a base port for which all ports that ``swoosh init`` derives from it are free on loopback.
+    """Find and reserve a base port for a cluster of ``nodes`` nodes.
 
-    No other process gets the same base port, even before a node listens on its ports or while that node is down.
+    All loopback ports that ``swoosh init`` derives from the base port are free.
+
+    The reservation keeps other processes from getting the same base port, even before a node listens on its ports or
+    while a node is down.
     """
     for base in random.sample(BASE_PORTS, len(BASE_PORTS)):
         ports = [base + number + offset for number in range(1, nodes + 1) for offset in (0, PEER_PORT_OFFSET)]
-        if all(map(is_port_free, ports)) and _reserve_base_port(base):
+        if all(map(is_port_free, ports)) and _try_reserve_base_port(base):
             return base
     raise ExpectationFailed("no free ports on loopback")
 
 
-def _reserve_base_port(base: int) -> bool:
-    """Bind the UDP port with this number as a lock.
+def _try_reserve_base_port(base: int) -> bool:
+    """Try to reserve the base port ``base`` against other processes, by binding the UDP port of that number as a lock.
 
-    Release the oldest reservations, so that long runs leave some ports free.
+    Return whether that succeeded.
+
+    If this process holds too many reservations, release the oldest, so that long runs leave some ports free.
     """
     with socket.socket(type=socket.SOCK_DGRAM) as reservation:
         try:

@@ -1,6 +1,7 @@
-"""Provides links between local nodes that can be cut and slowed without root.
+"""Provides network links between local nodes that can be cut and slowed without root, by routing the traffic through
+proxies.
 
-Data on a cut link stays in the proxy's socket.
+Data that is sent on a cut link waits in the proxy's socket until the link is restored.
 """
 
 from __future__ import annotations
@@ -17,12 +18,14 @@ from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 
 READ_CHUNK_BYTES = 64 * 1024
 _DirectedLink = tuple[str, str]
-"""Names the sending node and the receiving node."""
+"""Identifies one direction of a network link by its sending node and its receiving node."""
 _ConnectionHandler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
 
 
-def replace_addresses(path: Path, addresses: dict[str, str]) -> None:
-    """Replace addresses in a file that ``swoosh init`` wrote."""
+def replace_addresses_in_file(path: Path, addresses: dict[str, str]) -> None:
+    """Replace each old address in ``addresses`` with its new address in the file ``path``, which ``swoosh init``
+    wrote.
+    """
     text = path.read_text("utf-8")
     for old, new in addresses.items():
         text = text.replace(old, new)
@@ -36,10 +39,11 @@ def read_node_addresses(directory: Path) -> dict[str, tuple[str, str]]:
 
 
 class LinkProxies:
-    """Runs one loopback proxy for each ordered pair of nodes, so that A reaches B at an address that only A uses.
+    """Runs one loopback proxy for each ordered pair of nodes, so that node A reaches node B at an address that only A
+    uses.
 
-    Members may use one connection for both directions. So a directed link is one direction of the data, regardless of
-    which node opened the connection.
+    Two nodes may send data both ways over one connection. So cutting the link from A to B stops the data that flows
+    from A to B, regardless of which node opened the connection.
     """
 
     host = LOOPBACK
@@ -53,9 +57,10 @@ class LinkProxies:
         self._is_closed = False
 
     def attach(self, cluster: LiveCluster) -> LiveCluster:
-        """Remember the cluster's peer addresses.
+        """Remember the peer addresses of the nodes of ``cluster``, and return the cluster.
 
-        ``open`` writes the proxies' addresses later, once it knows their ports.
+        ``open`` later replaces these addresses with the proxies' addresses in the nodes' configuration, once the
+        proxies have ports.
         """
         self._directory = cluster.directory
         self._targets = {node: peer for node, (_, peer) in read_node_addresses(cluster.directory).items()}
@@ -72,7 +77,7 @@ class LinkProxies:
                     server = await asyncio.start_server(self._make_connection_handler(source, target), "127.0.0.1", 0)
                     self._servers.append(server)
                     proxy_addresses[self._targets[target]] = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
-            replace_addresses(self._directory / source / "swoosh.toml", proxy_addresses)
+            replace_addresses_in_file(self._directory / source / "swoosh.toml", proxy_addresses)
 
     def _iter_links(self) -> Iterator[_DirectedLink]:
         return ((a, b) for a in self._targets for b in self._targets if a != b)
@@ -137,7 +142,9 @@ class LinkProxies:
     async def _forward_data(
         self, source: str, target: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        """Forward one direction of a connection until it closes. A cut link also holds back the end of the stream."""
+        """Forward the data of one connection from the node ``source`` to the node ``target`` until the connection
+        closes. While the link is cut, hold back both the data and the closing of the connection.
+        """
         with suppress(OSError):
             while True:
                 data = await reader.read(READ_CHUNK_BYTES)

@@ -17,8 +17,8 @@ from swoosh.client import Accepted, Client, ClientError, Key, Policy
 ANSWER_SECONDS, CLOSE_SECONDS, SETTLE_SECONDS = 5.0, 90.0, 60.0
 
 
-async def find_nodes(endpoints: list[str], token: str | None, seconds: float = 0.0) -> ObservedCluster:
-    """Return the cluster whose nodes are at these endpoints. Wait up to ``seconds`` for them to be ready.
+async def discover_cluster(endpoints: list[str], token: str | None, seconds: float = 0.0) -> ObservedCluster:
+    """Return the cluster whose nodes are at ``endpoints``. Wait up to ``seconds`` for the nodes to be ready.
 
     Raises:
         RunAborted: The endpoints are not all the nodes of one cluster, or a node is not ready.
@@ -36,7 +36,11 @@ async def find_nodes(endpoints: list[str], token: str | None, seconds: float = 0
 
 
 def build_cluster_from_surveys(answers: Mapping[str, ClusterSurvey], token: str | None) -> ObservedCluster:
-    """Build the cluster from each endpoint's response. Raise ``RunAborted`` in the same cases as ``find_nodes``."""
+    """Build an ``ObservedCluster`` from ``answers``, which holds the status survey of each endpoint.
+
+    Raise ``RunAborted`` unless the endpoints are exactly the nodes of one cluster with several nodes, and all of them
+    are ready.
+    """
     if silent := [why for found in answers.values() for why in found.silent.values()]:
         raise RunAborted(f"{silent[0]}\nFaults begin only while every node is ready; see `swoosh status`.")
     urls = {node: url for url, found in answers.items() for node in found.reports}
@@ -56,10 +60,10 @@ def build_cluster_from_surveys(answers: Mapping[str, ClusterSurvey], token: str 
 async def repair_cluster(
     record: LeftoversFile, endpoints: list[str], key: Key, token: str | None, say: Callable[[str], None]
 ) -> None:
-    """Undo the faults in the record, and close its projects.
+    """Undo the faults and close the projects that a chaos run has listed in its leftovers file ``record``.
 
     Raises:
-        RunAborted: A fault or a project is left over. It stays in the record.
+        RunAborted: A fault could not be undone, or a project could not be closed. It stays listed in the file.
     """
     for command in record.left.undo:
         say(f"Undoing a fault of {command.node}: {command.script.strip()}")

@@ -1,4 +1,6 @@
-"""Renders a run as one self-contained HTML page, with the verdict, counts, a timeline and distributions."""
+"""Renders the result of a chaos run as one self-contained HTML page, with the verdict, counts, a timeline and
+distributions.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,10 @@ WIDTH, LABEL, LANE, BAR, CURVE = 960, 90, 34, 10, 90
 ROLE_COLOURS = {"leader": "#2a7", "follower": "#9cb", "candidate": "#fb4", "cold": "#bbb", "silent": "#eee"}
 FAULT_COLOUR = "#c33"
 MAX_LABELLED_FAULTS = 20
-"""With more faults, their labels would overlap. Hovering over a bar still shows its name."""
+"""Is the largest number of faults whose bars in the timeline get text labels.
+
+With more faults, the labels would overlap. Hovering over a bar always shows the fault's name.
+"""
 MAX_AXIS_TICKS = 16
 VERDICT_STYLES = {
     RunVerdict.HELD: ("held", "#2a7", "Nothing that was promised was broken."),
@@ -50,9 +55,9 @@ def format_terminal_summary(result: ChaosResult) -> Iterator[str]:
 
 
 def render_html_report(result: ChaosResult, pictures: str = "", more: str = "") -> str:
-    """Render the whole page.
+    """Render the HTML report of a chaos run.
 
-    ``pictures`` is HTML that goes below the timeline, and ``more`` is HTML that goes at the end.
+    ``pictures`` is extra HTML that goes below the timeline, and ``more`` is extra HTML that goes at the end.
     """
     name, colour, explanation = VERDICT_STYLES[result.ending]
     parts = [
@@ -126,7 +131,12 @@ def _render_node_lanes(result: ChaosResult) -> Iterator[str]:
         yield f'<text x="0" y="{y + 15}">{_escape(node)}</text>'
         for start, end, role in _iter_role_intervals(result.samples, node, result.ended):
             yield _render_rectangle(
-                time_to_x(result, start), y, time_to_x(result, end), 20, ROLE_COLOURS.get(role, "#eee"), role
+                time_to_x(result, start),
+                y,
+                time_to_x(result, end),
+                20,
+                ROLE_COLOURS.get(role, "#eee"),
+                role,
             )
 
 
@@ -148,14 +158,22 @@ def _render_fault_bars(result: ChaosResult) -> Iterator[str]:
             y = _get_lane_y(result, node) + 20 - BAR // 2
             title = f"{fault.do} {fault.said} {fault.exits.get(node, '')}"
             yield _render_rectangle(
-                time_to_x(result, fault.start), y, time_to_x(result, fault.end), BAR, FAULT_COLOUR, title
+                time_to_x(result, fault.start),
+                y,
+                time_to_x(result, fault.end),
+                BAR,
+                FAULT_COLOUR,
+                title,
             )
             if len(result.faults) <= MAX_LABELLED_FAULTS:
                 yield f'<text x="{time_to_x(result, fault.start)}" y="{y - 2}">{_escape(fault.do)}</text>'
 
 
 def _render_leader_marks(result: ChaosResult) -> Iterator[str]:
-    """Render one mark for each term's new leader. A leader that responds again after a pause does not count as new."""
+    """Render a mark in the timeline for the new leader of each Raft term.
+
+    A leader that responds again after a pause does not count as new.
+    """
     term = next((sample.term for sample in result.samples[:1] if "leader" in sample.roles.values()), 0)
     for before, after in pairwise(result.samples):
         for node, role in after.roles.items():
@@ -165,7 +183,9 @@ def _render_leader_marks(result: ChaosResult) -> Iterator[str]:
 
 
 def _render_traffic_curves(result: ChaosResult) -> Iterator[str]:
-    """Render two curves above the lanes: the rate of acknowledged writes, and the latency of the slowest write."""
+    """Render two curves at the top of the timeline: the rate of acknowledged writes, and the latency of the slowest
+    write in each interval.
+    """
     seconds = max(1.0, result.ended - result.started)
     slots: list[list[float]] = [[] for _ in range(min(int(seconds), WIDTH))]
     width = seconds / len(slots)

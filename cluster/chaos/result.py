@@ -1,7 +1,7 @@
-"""Describes a run and its verdict as plain values, which report.py renders.
+"""Describes a chaos run and its verdict as plain values, which report.py renders.
 
-``judge_run`` needs only the files that a run leaves on disk. A run that proves nothing does not count as a success:
-``INVALID`` has its own exit code.
+``judge_run`` needs only the files that a run leaves on disk. A run that proves nothing does not count as a success: the
+verdict ``INVALID`` has its own exit code.
 """
 
 from __future__ import annotations
@@ -23,11 +23,13 @@ UNRECORDED_TRANSITIONS = {
     *("MEMBER_REJOINED", "IDENTITY_ADDED", "IDENTITY_REVOKED"),
     *(name for name in packaged_chart().project.transitions if name.startswith("TASK")),
 }
-"""The history lacks these transitions: those that operators propose on the command line, and those of boards."""
+"""Lists the transitions that the callers' history does not record: the transitions that operators propose on the
+command line, and those of task boards.
+"""
 
 
 class RunVerdict(IntEnum):
-    """Gives the verdict on a run, which is also its exit code.
+    """Names the verdict on a chaos run. Each value is also the exit code of the run.
 
     INVALID means that too little happened to prove anything.
     """
@@ -38,9 +40,10 @@ class RunVerdict(IntEnum):
 
 
 class RoleSample(msgspec.Struct, frozen=True):
-    """Records every node's role at one moment: leader, follower, candidate, cold or silent.
+    """Records every node's role at one moment: leader, follower, candidate, cold (not ready) or silent (not
+    responding).
 
-    ``at`` is in monotonic seconds.
+    ``at`` is the time of the sample, in seconds on the monotonic clock.
     """
 
     at: float
@@ -49,7 +52,9 @@ class RoleSample(msgspec.Struct, frozen=True):
 
 
 def list_election_times(samples: Sequence[RoleSample]) -> list[float]:
-    """List the time at which each term was first seen, in monotonic seconds and in order."""
+    """List the time at which each Raft term first appears in ``samples``, in seconds on the monotonic clock and in
+    ascending order.
+    """
     return sorted({sample.term: sample.at for sample in reversed(samples) if sample.term}.values())
 
 
@@ -97,27 +102,30 @@ class ChaosResult(ChaosRun, kw_only=True):
     recovery: float | None
     gaps: list[float | None]
     steps: list[Attempt]
-    """Lists the acknowledged attempts."""
+    """Lists the attempts to send a proposal that the cluster acknowledged."""
 
     @property
     def latencies(self) -> list[float]:
-        """Return the latency of each acknowledged step, in seconds."""
+        """Return the latency of each acknowledged proposal, in seconds."""
         return [step.end - step.start for step in self.steps]
 
     @property
     def acknowledgement_times(self) -> list[float]:
-        """Return the time at which each step was acknowledged, in order."""
+        """Return the time at which each proposal was acknowledged, in ascending order."""
         return sorted(step.end for step in self.steps)
 
     @property
     def ending(self) -> RunVerdict:
-        """Return the verdict. A broken guarantee takes precedence over too little traffic."""
+        """Return the verdict on the chaos run.
+
+        If a guarantee was broken, the verdict is VIOLATED even if the run would otherwise prove nothing.
+        """
         if self.wrong:
             return RunVerdict.VIOLATED
         return RunVerdict.INVALID if self.thin else RunVerdict.HELD
 
     def build_summary(self) -> dict[str, object]:
-        """Summarize the run for one line of JSON."""
+        """Return a summary of the chaos run as a dictionary that can be printed as one line of JSON."""
         return {
             "plan": self.plan.name,
             "verdict": self.ending.name.lower(),
@@ -145,7 +153,11 @@ class ChaosResult(ChaosRun, kw_only=True):
 
 
 def judge_run(run: ChaosRun, history: Sequence[HistoryEvent], dumps: Mapping[str, NodeDump]) -> ChaosResult:
-    """Compare the callers' responses with the nodes' records, if the nodes agreed in the end, and with the plan."""
+    """Judge a chaos run, and return the result with its verdict.
+
+    Check the callers' ``history`` against the requirements of the run's plan. If the nodes' records could be collected
+    in ``dumps``, also check the history's consistency with those records.
+    """
     found = ConsistencyFindings([], Counter())
     if dumps:
         found = check_consistency(
@@ -185,7 +197,9 @@ def list_accepted_attempts(events: Sequence[HistoryEvent]) -> list[Attempt]:
 
 
 def measure_acknowledgement_gap(attempts: Sequence[Attempt], moment: float) -> float | None:
-    """Return the seconds from ``moment`` to the first acknowledgement of a later proposal, or None if there is none."""
+    """Return the seconds from the time ``moment`` to the first acknowledgement of one of the ``attempts`` that
+    began after that time. Return None if no attempt began after it.
+    """
     ends = [attempt.end for attempt in attempts if attempt.start > moment]
     return min(ends) - moment if ends else None
 
@@ -193,7 +207,9 @@ def measure_acknowledgement_gap(attempts: Sequence[Attempt], moment: float) -> f
 def list_violations(
     found: ConsistencyFindings, faults: Sequence[InjectedFault], recovery: float | None, within: float
 ) -> list[str]:
-    """Describe every guarantee that was broken."""
+    """Return a message for every guarantee that the cluster broke in a chaos run: consistency violations, wrong
+    reactions to faults, and a ``recovery`` that is missing or took more than ``within`` seconds.
+    """
     wrong = [str(violation) for violation in found.violations]
     wrong += [fault.violation for fault in faults if fault.violation]
     if recovery is None:
@@ -216,7 +232,9 @@ def list_unanswered_calls(events: Sequence[HistoryEvent]) -> list[str]:
 def list_invalidity_reasons(
     events: Sequence[HistoryEvent], faults: Sequence[InjectedFault], minimum: MinimumTraffic, started: float
 ) -> list[str]:
-    """List the reasons why the absence of violations proves nothing in this run."""
+    """List the reasons why a chaos run proves nothing even if no violation was found, such as too little traffic or
+    faults without an effect.
+    """
     outcomes_count = count_outcomes(events)
     found = {
         "acknowledged": outcomes_count[ProposalVerdict.ACCEPTED],
@@ -244,7 +262,10 @@ def list_invalidity_reasons(
 
 
 def find_ineffective_faults(faults: Sequence[InjectedFault], minimum: MinimumTraffic) -> dict[FaultKind, int]:
-    """Return the kinds of fault that had an effect too seldom, each with its number of effects."""
+    """Return the kinds of fault that had a visible effect fewer than ``minimum.effects`` times.
+
+    Map each kind to the number of times that it had an effect.
+    """
     effects = Counter(fault.do for fault in faults if fault.effective)
     return {fault.do: effects[fault.do] for fault in faults if effects[fault.do] < minimum.effects}
 

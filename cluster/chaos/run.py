@@ -1,5 +1,5 @@
-"""Carries out one run on a cluster: callers work, faults happen, the cluster recovers, and the nodes' records are
-read.
+"""Carries out one chaos run on a cluster: callers work, faults happen, the cluster recovers, and the nodes' records
+are read.
 """
 
 from __future__ import annotations
@@ -32,11 +32,16 @@ from cluster.chaos.result import (
 SAMPLE_INTERVAL_SECONDS = 0.5
 MAX_RECOVERY_SECONDS = 60.0
 COOLDOWN_SECONDS = 3.0
-"""Traffic continues for this long after the last fault, so that there is something to measure."""
+"""Is the time for which the callers continue after the cluster has recovered from the last fault, so that there is
+traffic to measure.
+"""
 
 
 class RunObservations(NamedTuple):
-    """Holds the arguments of ``judge_run``."""
+    """Holds the data that was collected in a chaos run: its events, the callers' history, and each node's records.
+
+    These are the arguments of ``judge_run``.
+    """
 
     run: ChaosRun
     history: list[HistoryEvent]
@@ -70,14 +75,14 @@ async def observe_run(
                 await cluster.wait_until_ready()
                 await asyncio.sleep(COOLDOWN_SECONDS)
         except ExpectationFailed as trouble:
-            troubles.append(_warn_and_summarize(trouble, injector))
+            troubles.append(_warn_and_summarize_error(trouble, injector))
         finally:
             sampling.cancel()
     ended, dumps = time.monotonic(), dict[str, NodeDump]()
     try:
         dumps = await records(troubles)
     except ExpectationFailed as trouble:
-        (accidents or troubles).append(_warn_and_summarize(trouble, injector))
+        (accidents or troubles).append(_warn_and_summarize_error(trouble, injector))
     except RunAborted as reason:
         accidents.append(str(reason))
     run = ChaosRun(
@@ -104,7 +109,11 @@ async def observe_run(
 async def run_callers(
     journal: HistoryJournal, *callers: Callable[[asyncio.Event], Coroutine[Any, Any, None]]
 ) -> AsyncIterator[HistoryJournal]:
-    """Run these callers during the block. The event tells them to finish, and the journal is closed once they have."""
+    """Run ``callers`` concurrently during the ``async with`` block, and yield ``journal``.
+
+    Each caller receives an event, which is set at the end of the block to tell the caller to finish. The journal is
+    closed once all callers have finished.
+    """
     over = asyncio.Event()
     try:
         async with asyncio.TaskGroup() as group:
@@ -119,9 +128,12 @@ async def run_callers(
 
 
 async def _run_faults_catching_errors(faults: Awaitable[None], injector: FaultInjector[N]) -> list[str]:
-    """Inject the faults, and return the errors that aborted them.
+    """Await the coroutine ``faults``, which injects the faults.
 
-    Such an error must not prevent a verdict on the hours before it.
+    Return the message of any error that aborted it, as a list.
+
+    The error is not raised, so that the part of the chaos run before it, which may have taken hours, still gets a
+    verdict.
     """
     try:
         await faults
@@ -138,8 +150,9 @@ async def _run_faults_catching_errors(faults: Awaitable[None], injector: FaultIn
 
 
 def _get_last_repair_time(injector: FaultInjector[N]) -> float:
-    """Return the time of the last repair. Return the current time if there was no fault, or it could not be
-    repaired.
+    """Return the monotonic time at which the last fault was repaired.
+
+    Return the current time if no fault has been repaired.
     """
     return max((fault.end for fault in injector.faults), default=0.0) or time.monotonic()
 
@@ -163,8 +176,11 @@ async def _sample_roles_forever(cluster: ObservedCluster, samples: list[RoleSamp
         await asyncio.sleep(max(0.0, at + SAMPLE_INTERVAL_SECONDS - time.monotonic()))
 
 
-def _warn_and_summarize(trouble: ExpectationFailed, injector: FaultInjector[N]) -> str:
-    """Print the whole error, and return its first line for the report. The other lines are the nodes' logs."""
+def _warn_and_summarize_error(trouble: ExpectationFailed, injector: FaultInjector[N]) -> str:
+    """Print the whole error ``trouble`` as a warning, and return its first line for the report.
+
+    The error's other lines hold the nodes' logs.
+    """
     injector.teller.warn(str(trouble))
     return str(trouble).partition("\n")[0]
 

@@ -1,4 +1,4 @@
-"""Runs a local cluster that exists only for one run. It needs no root."""
+"""Runs a temporary local cluster that exists only for one chaos run. The cluster needs no root privileges."""
 
 from __future__ import annotations
 

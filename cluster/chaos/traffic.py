@@ -1,10 +1,10 @@
 """Runs callers that use the SDK through different nodes, and writes each request and its outcome to the history.
 
-A caller works on its own project, and sometimes on one that all callers share. It retries requests with an unknown
-outcome under the same key, and repeats some acknowledged ones too. It also reads, either linearizably or from one
-node's local state, which must not be older than any state that the caller has seen.
+A caller works on its own project, and sometimes on a project that all callers share. It retries requests with an
+unknown outcome under the same idempotency key, and repeats some acknowledged requests too. It also reads, either
+linearizably or from one node's local state, which must not be older than any state that the caller has seen.
 
-This also tests the SDK, because the history contains the SDK's results instead of the nodes' responses.
+The traffic also tests the SDK, because the history contains the SDK's results instead of the nodes' responses.
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ from swoosh.proposal import inputs_hash
 from swoosh.state import EMPTY_PROJECT_STATE_HASH
 
 SHORT_RETRY_POLICY = Policy(budget=4.0, attempt=1.5)
-"""Makes a caller give up while a fault still lasts, so that the outcome is unknown."""
+"""Is a retry policy so short that a caller gives up while a fault still lasts.
+
+This produces proposals with an unknown outcome, which the run is meant to test.
+"""
 MAX_STALENESS_SECONDS = 5.0
 SHARED_PROJECT_NAME = "shared"
 SHARED_PROJECT_PROBABILITY = 0.1
@@ -51,12 +54,17 @@ class CallerOperation(NamedTuple):
 
 
 def list_project_names(plan: Plan, prefix: str) -> list[str]:
-    """List the project that all callers share, and then each caller's own. None of them gets a council or a task."""
+    """List the names of a chaos run's projects: first the project that all callers share, and then one project for
+    each caller. None of these projects gets a council or a task.
+    """
     return [prefix + SHARED_PROJECT_NAME, *(f"{prefix}c{number}" for number in range(plan.callers))]
 
 
 class TrafficGenerator:
-    """Runs several callers, who sign with an operator's key. The names of their projects begin with ``prefix``."""
+    """Generates the traffic of a chaos run with several callers, which sign with an operator's key.
+
+    The names of the callers' projects begin with ``prefix``.
+    """
 
     def __init__(
         self, cluster: ObservedCluster, key: Key, journal: HistoryJournal, plan: Plan, seed: int = 0, prefix: str = ""
@@ -71,7 +79,7 @@ class TrafficGenerator:
         ]
 
     async def run(self, until: asyncio.Event) -> None:
-        """Run each caller in its own loop."""
+        """Run all callers concurrently until the event ``until`` is set."""
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as crowd:
             for caller in self._callers:
                 await caller.connect(self._cluster, self._key, stack, self._patience)
@@ -79,7 +87,7 @@ class TrafficGenerator:
 
 
 class TrafficCaller:
-    """Acts as one caller, which contacts its home node first."""
+    """Simulates one client in a chaos run. The client contacts the node ``home`` before any other node."""
 
     def __init__(self, name: str, shared: str, home: str, journal: HistoryJournal, chance: random.Random) -> None:
         self._name, self._shared, self._home, self._journal, self._chance = name, shared, home, journal, chance
@@ -90,14 +98,20 @@ class TrafficCaller:
         self._done: deque[CallerOperation] = deque(maxlen=50)
 
     async def connect(self, cluster: ObservedCluster, key: Key, stack: AsyncExitStack, patience: Policy) -> None:
-        """Open the clients: an operator's for all nodes, and a reader's for the home node only."""
+        """Open the caller's two clients.
+
+        One signs with the operator's ``key`` and may contact all nodes. The other only reads, and contacts only the
+        caller's home node.
+        """
         mine, others = cluster.nodes[self._home], [url for node, url in cluster.nodes.items() if node != self._home]
         client = partial(Client, cluster_id=cluster.cluster_id, token=cluster.token, policy=patience)
         self._client = await stack.enter_async_context(client([mine, *others], key=key))
         self._reader = await stack.enter_async_context(client([mine]))
 
     async def run(self, until: asyncio.Event, pause: float) -> None:
-        """Perform random operations one after another, until the event is set."""
+        """Perform random proposals and reads one after another, with ``pause`` seconds between them, until the
+        event ``until`` is set.
+        """
         await self._create_project(self._name)
         await self._create_project(self._shared)
         while not until.is_set():
@@ -107,7 +121,7 @@ class TrafficCaller:
             elif self._done and self._chance.random() < REPEAT_PROBABILITY:
                 await self._propose_and_record(self._chance.choice(self._done))
             else:
-                await self._propose_until_known(self._build_next_operation(project), until)
+                await self._propose_until_outcome_known(self._build_next_operation(project), until)
             await asyncio.sleep(pause)
 
     async def _create_project(self, project: str) -> None:
@@ -119,8 +133,11 @@ class TrafficCaller:
         transition = "CONTROL_RESUMED" if self._paused[project] else "CONTROL_PAUSED"
         return CallerOperation(project, f"{self._name}:{self._serial}", transition, {"reason": "chaos"})
 
-    async def _propose_until_known(self, operation: CallerOperation, until: asyncio.Event) -> None:
-        """Propose, and repeat under the same key while the outcome is unknown. Sometimes give up instead."""
+    async def _propose_until_outcome_known(self, operation: CallerOperation, until: asyncio.Event) -> None:
+        """Propose ``operation``, and retry with the same idempotency key while the outcome is unknown.
+
+        Give up at random, or when the event ``until`` is set.
+        """
         while True:
             outcome = await self._propose_and_record(operation)
             if isinstance(outcome, Accepted):

@@ -96,16 +96,20 @@ _COMMAND_GROUPS = {
         "debug": "debug",
     },
 }
-"""Maps each heading of the help to its commands, and each command to its module, relative to this package.
+"""Maps each heading in the output of `--help` to its commands, and each command to its module, relative to this
+package.
 
-The module defines the command under the same name, with _ for -.
+The module defines a function with the command's name, in which underscores replace hyphens.
 """
 _COMMON_COMMANDS = {
     *("up", "plan", "open", "report", "take", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
     *("agent", "mcp", "invite", "join", "doctor", "dev", "init", "serve", "status", "chaos"),
     *("projects", "explain"),
 }
-"""`--help` lists these commands and those of plugins. `--help-all` lists the others too."""
+"""Names the commands that `swoosh --help` lists, together with the commands of plugins.
+
+`--help-all` lists all other commands too.
+"""
 _HELP_ALL_META_KEY = "swoosh.help_all"
 _MODULES_BY_COMMAND = {
     name: resolve_name(f".{module}", __name__) for group in _COMMAND_GROUPS.values() for name, module in group.items()
@@ -144,7 +148,11 @@ class _LazyCommandGroup(click.Group):
         return [*(CompletionItem(name, help=self._get_short_help(ctx, name)) for name in names), *options]
 
     def _get_short_help(self, ctx: click.Context, name: str) -> str:
-        """Return the first sentence of a command's help. Load its module only if the help is not a docstring."""
+        """Return the first sentence of the help of the command ``name``.
+
+        To save time, read the command's docstring without importing its module, and import the module only if the
+        command has no docstring.
+        """
         text = listing.read_function_docstring(_MODULES_BY_COMMAND[name], name.replace("-", "_"))
         command = click.Command(name, help=text) if text else self.get_command(ctx, name)
         return command.get_short_help_str(80) if command else ""

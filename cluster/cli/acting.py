@@ -1,4 +1,7 @@
-"""Performs a person's action for a command, and refuses most actions to agents that SWOOSH has started."""
+"""Performs an action on the task board for a command that a person runs.
+
+Most actions are refused if an agent that SWOOSH has started runs the command.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from cluster.agents.actions.base import (
     ActionSender,
     BoardAction,
 )
-from cluster.agents.actions.tasks import AddTask
+from cluster.agents.actions.tasks import AddTaskAction
 from cluster.agents.actions.verdicts import VerdictAction
 from cluster.agents.policy.plans.goals import NewGoal, has_secret
 from cluster.agents.policy.text import get_secret_scanner
@@ -22,7 +25,7 @@ from cluster.cli.connection import CommandConnection
 from cluster.cli.known_clusters import find_own_workspace
 from cluster.cli.messages import exit_with_error, print_message
 from swoosh.client import Board, Key
-from swoosh.removed_tasks import describe_refused_change
+from swoosh.removed_tasks import describe_removed_task_refusal
 from swoosh.state import AttemptRole, BoardTask
 
 
@@ -42,11 +45,11 @@ def perform_action_or_exit(
 
 
 def perform_action(connection: CommandConnection, project: str, key: Key, action: BoardAction) -> ActionResult:
-    """Perform an action and return its result.
+    """Perform ``action`` on the project's task board, and return its result.
 
-    Unlike ``perform_action_or_exit``, let the caller handle an ``ActionError``.
+    Unlike ``perform_action_or_exit``, leave it to the caller to handle an ``ActionError``.
     """
-    _refuse_agent_action(action, key)
+    _exit_if_forbidden_for_agent(action, key)
     try:
         result = run_with_cluster(connection, lambda client: action.perform(ActionSender(Board(client, project))), key)
     except ActionNotAccepted as error:
@@ -59,9 +62,10 @@ def perform_action(connection: CommandConnection, project: str, key: Key, action
 
 
 def build_redacted_goal(written: str, *, auto_accept: bool) -> NewGoal:
-    """Build a ``NewGoal`` with secrets removed, as actions do.
+    """Build a ``NewGoal`` from the text ``written``, with secrets removed, and tell the user if any were removed.
 
-    This serves commands that need a goal's id before a cluster runs.
+    Board actions remove secrets in the same way. This function is for commands that need a goal's id before a cluster
+    is running.
     """
     if has_secret(written):
         print_message(SECRET_REDACTED_NOTICE)
@@ -72,18 +76,17 @@ def find_task_or_exit(connection: CommandConnection, project: str, name: str) ->
     """Return the named task. End the command if it does not exist or was removed."""
     found = run_with_cluster(connection, lambda client: ActionSender(Board(client, project)).find_task(name))
     if found and found.removed:
-        exit_with_error(describe_refused_change(name, found))
+        exit_with_error(describe_removed_task_refusal(name, found))
     return found or exit_with_error(f"there is no task {name}; `swoosh tasks --all` lists them")
 
 
-def _refuse_agent_action(action: BoardAction, key: Key) -> None:
-    """End the command if an agent may not perform the action.
+def _exit_if_forbidden_for_agent(action: BoardAction, key: Key) -> None:
+    """End the command with an error if ``key`` belongs to an agent that may not perform ``action``.
 
-    An agent may only add tasks, and judge the task that it was started to review.
-
-    The statechart cannot enforce that, since a key used with the SDK may both work and review.
+    An agent may only add tasks, and judge the task that it was started to review. The statechart cannot enforce this
+    rule, since a key that is used with the SDK may both work and review.
     """
-    if isinstance(action, AddTask) or not _is_key_of_workspace(key):
+    if isinstance(action, AddTaskAction) or not _is_workspace_agent_key(key):
         return
     if not isinstance(action, VerdictAction):
         exit_with_error("only a person can do that, from their own checkout; an agent says in its reply what it needs")
@@ -97,9 +100,10 @@ def _refuse_agent_action(action: BoardAction, key: Key) -> None:
         exit_with_error(f"you were started to review task {own_task}, so judge that one instead of {action.task}")
 
 
-def _is_key_of_workspace(key: Key) -> bool:
-    """Return whether the key belongs to the workspace for which the command was started, or to the one in which it
-    runs.
+def _is_workspace_agent_key(key: Key) -> bool:
+    """Return whether ``key`` is the key of a workspace's agent.
+
+    Check the workspace for which the command was started, and the workspace that contains the current folder.
     """
     for home in filter(None, (find_own_workspace(), find_current_home())):
         with suppress(OSError, ValueError):

@@ -165,12 +165,12 @@ def agent(
     from cluster.agents.adapters.plain import PlainCommandAdapter
     from cluster.agents.adapters.registry import create_adapter
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
-    from cluster.agents.forges.tokens import guard_tokens
+    from cluster.agents.forges.tokens import hide_forge_tokens
     from cluster.agents.home import Home, find_home
     from cluster.agents.interfaces import RepositoryError, SandboxMode
-    from cluster.agents.local.cluster_member import ClusterAccess, ClusterMember
+    from cluster.agents.local.cluster_member import ClusterAccess, CouncilMemberRunner
     from cluster.agents.local.forge_use import set_up_forge_token
-    from cluster.agents.local.readiness import check_agents
+    from cluster.agents.local.readiness import check_agent_readiness
     from cluster.agents.policy.status.usage import warn_of_money_only_budget
     from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, ProcessLauncher
     from cluster.agents.runner.pool import PoolOptions
@@ -191,7 +191,7 @@ def agent(
 
     if review and role:
         raise click.UsageError("a member of a council both works and reviews: leave out --review")
-    access = ClusterAccess(endpoints, key, token, projects) if _serves_cluster(key) and key else None
+    access = ClusterAccess(endpoints, key, token, projects) if _is_whole_cluster_mode(key) and key else None
 
     async def go() -> bool:
         adapter = PlainCommandAdapter(command) if known is None else create_adapter(known)
@@ -199,10 +199,10 @@ def agent(
         if home:
             await set_up_forge_token(home, SystemClock())
         else:
-            guard_tokens()
+            hide_forge_tokens()
         default = default_sandbox_mode(has_adapter=known is not None, allows_commands=allow_commands)
         mode = await choose_sandbox_mode(SandboxMode(sandbox) if sandbox else None, default, print_message)
-        for line in await check_agents([adapter], home.top if home else Path.cwd(), mode, SystemClock()):
+        for line in await check_agent_readiness([adapter], home.top if home else Path.cwd(), mode, SystemClock()):
             print_message(line)
         if warning := warn_of_money_only_budget(run_budget):
             print_message(warning)
@@ -238,7 +238,7 @@ def agent(
 
         async def work() -> bool:
             if access:
-                await ClusterMember(access, role, iter_project_rows, run_team, SystemClock(), print_message).run()
+                await CouncilMemberRunner(access, role, iter_project_rows, run_team, SystemClock(), print_message).run()
             return home is None or await run_team(home)
 
         working = asyncio.ensure_future(work())
@@ -255,8 +255,10 @@ def agent(
         raise click.exceptions.Exit(1)
 
 
-def _serves_cluster(key: Key | None) -> bool:
-    """Return whether the user has named a key or a cluster. Raise a UsageError for options that do not go with that."""
+def _is_whole_cluster_mode(key: Key | None) -> bool:
+    """Return whether ``swoosh agent`` should serve a whole cluster instead of one repository, which is the case if
+    the user has named a key or a cluster. Raise a UsageError for options that do not fit the chosen mode.
+    """
     context = click.get_current_context()
     typed = {
         each.name: each.opts[0]

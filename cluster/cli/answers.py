@@ -1,4 +1,6 @@
-"""Implements ``swoosh task answers``, which lists and removes the answers that the agents of every task get."""
+"""Implements ``swoosh task answers``, which lists and removes the user's answers to agents' questions that are
+shared with the agents of all tasks.
+"""
 
 from __future__ import annotations
 

@@ -17,9 +17,9 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.agents.receipts import audit as audits
 from cluster.agents.receipts.comparing import read_repository_facts
-from cluster.agents.receipts.history import list_default_revisions, read_history
+from cluster.agents.receipts.history import list_default_revisions, read_audited_history
 from cluster.agents.receipts.text import format_audit
-from cluster.agents.receipts.trust import Trust, parse_trust
+from cluster.agents.receipts.trust import Trust, parse_trusted_keys
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error
 from cluster.cli.output import output_option
@@ -62,9 +62,9 @@ def audit(
 
     async def read() -> tuple[Trust, list[str], audits.AuditResult]:
         home = await find_home(Path.cwd())
-        trust = parse_trust(keys or await read_trusted_keys(home))
+        trust = parse_trusted_keys(keys or await read_trusted_keys(home))
         revisions = [revision] if revision else await list_default_revisions(home.top)
-        history = await read_history(home.top, revisions)
+        history = await read_audited_history(home.top, revisions)
         comparison = await read_repository_facts(home.top, history, all_merges=strict)
         return (
             trust,
@@ -77,7 +77,7 @@ def audit(
     except (RepositoryError, OSError, ValueError) as error:
         exit_with_error(str(error), CANNOT_AUDIT_EXIT_CODE)
     if agent:
-        found = audits.filter_by_agent(found, agent)
+        found = audits.filter_audit_by_agent(found, agent)
     if output == "json":
         trusted = {key: roles and sorted(roles) for key, roles in trust.items()}
         _print_ascii_json({"revisions": revisions, "trusted": trusted, **msgspec.structs.asdict(found)})

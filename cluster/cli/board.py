@@ -14,7 +14,7 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.refusals import explain_unaccepted_step, is_chart_too_old
 from cluster.cli.completion import complete_task_id
 from cluster.cli.connection import CommandConnection
-from cluster.cli.forge_options import use_known_forge
+from cluster.cli.forge_options import connect_to_known_forge
 from cluster.cli.messages import exit_with_error
 from cluster.cli.project_options import key_option
 from cluster.cli.queries import fetch_active_chart
@@ -34,9 +34,9 @@ task_argument = click.argument("task", shell_complete=complete_task_id)
 
 
 def exit_unless_accepted(outcome: Outcome, until_upgraded: str | None = None) -> None:
-    """End the command unless the step was accepted.
+    """End the command with an error unless ``outcome`` says that the cluster accepted the proposal.
 
-    ``until_upgraded`` is the advice to show if the statechart is too old.
+    ``until_upgraded`` is the advice to show if the proposal failed because the cluster's statechart is too old.
     """
     if not isinstance(outcome, Accepted):
         advice = f". Until then, {until_upgraded}" if until_upgraded and is_chart_too_old(outcome) else ""
@@ -46,8 +46,9 @@ def exit_unless_accepted(outcome: Outcome, until_upgraded: str | None = None) ->
 def run_with_cluster(
     connection: CommandConnection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None
 ) -> T:
-    """Run ``work`` with a client. If the cluster is stopped and cannot be started from here, say so instead of
-    waiting.
+    """Call ``work`` with a client of the cluster, and return its result.
+
+    If the cluster is stopped and this command cannot start it, end the command with an error instead of waiting.
     """
     if not connection.own_nodes and connection.is_stopped and not _is_swoosh_up_running():
         where = ", ".join(connection.endpoints)
@@ -60,9 +61,9 @@ def run_with_cluster(
 def run_with_cluster_and_git(
     connection: CommandConnection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key
 ) -> T:
-    """Run ``work`` as ``run_with_cluster`` does.
+    """Call ``work`` with a client of the cluster, as ``run_with_cluster`` does, and return its result.
 
-    If it fails in the repository, end the command with the error's message.
+    If ``work`` fails with an error of git or the file system, end the command with that error's message.
     """
     try:
         return run_with_cluster(connection, work, key)
@@ -84,9 +85,11 @@ def find_current_home() -> Home | None:
         return None
 
 
-def require_user_home(command: str) -> Home:
-    """Return the repository that contains the current folder. End the command if there is none, or if an agent runs
-    it.
+def require_user_repository(command: str) -> Home:
+    """Return the repository that contains the current folder.
+
+    End the command with an error if the folder is in no repository, or if an agent rather than a person runs the
+    command.
     """
     from cluster.agents.local.background import reject_agent_callers
 
@@ -97,15 +100,17 @@ def require_user_home(command: str) -> Home:
         reject_agent_callers(home, command)
     except PermissionError as error:
         exit_with_error(str(error))
-    asyncio.run(use_known_forge(home))
+    asyncio.run(connect_to_known_forge(home))
     return home
 
 
 async def does_chart_record_merges(client: Client, queue: MergeQueue) -> bool:
-    """Return whether the cluster's statechart records checks and the target's commit."""
+    """Return whether the cluster's active statechart is new enough to record the merge queue's checks and the
+    commit of the target branch.
+    """
     return bool(queue.commit) or "TARGET_MOVED" in (await fetch_active_chart(client)).project.transitions
 
 
 def now_ms() -> int:
-    """Return the current time in milliseconds, as the board counts it."""
+    """Return the current Unix time in milliseconds, which is the unit of the board's timestamps."""
     return SystemClock().wall_us() // 1000

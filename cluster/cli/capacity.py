@@ -1,6 +1,7 @@
 """Implements ``swoosh plan-capacity``, which estimates one cluster's capacity and the number of clusters needed.
 
-It contacts no node. It uses the measurements in docs/benchmarks.md, and a test compares the two.
+The command contacts no node. Its constants come from the measurements in docs/benchmarks.md, and a test checks that
+they still match that page.
 """
 
 from __future__ import annotations
@@ -15,29 +16,35 @@ from cluster.cli.messages import print_message
 from cluster.cli.output import output_option, print_result
 
 MEASURED_TRANSITIONS_PER_SECOND = 531
-"""Three nodes with 128 callers handled this many transitions per second (`make bench`)."""
+"""Is the number of transitions per second that three nodes with 128 callers handled in `make bench`."""
 MEASURED_PROJECT_TRANSITIONS_PER_SECOND = 392
-"""One project with 32 callers handled this many transitions per second (`make bench`)."""
+"""Is the number of transitions per second that one project with 32 callers handled in `make bench`."""
 TARGET_UTILIZATION = 0.5
-"""A plan uses this fraction of a measured rate.
+"""Is the fraction of a cluster's measured throughput that the capacity estimate plans to use.
 
-The rest keeps responses quick, and lets a node catch up after a failure.
+The spare capacity keeps responses quick, and lets a node catch up after a failure.
 """
 NODE_BASE_MEMORY_MIB = 600
-"""A node needs this much memory without its projects.
+"""Is the memory that a node needs apart from the memory for its projects.
 
-It was measured after a million transitions, with full write buffers.
+The value was measured after a million transitions, with full write buffers.
 """
 PROJECT_MEMORY_KIB = 26
-"""A project with 20 tasks needs this much memory. Each further task takes less than 1 KiB."""
+"""Is the memory that a node needs for a project with 20 tasks. Each further task takes less than 1 KiB."""
 TRANSITION_DISK_KIB = 2
-"""A small transition takes this much disk space until its record is removed."""
+"""Is the disk space that the record of a small transition takes on a node, until the record is removed after the
+retention period.
+"""
 ARCHIVED_TRANSITION_BYTES = 270
-"""A small transition takes this much space in the archive."""
+"""Is the space that the record of a small transition takes in the archive."""
 REMOVED_TASK_DISK_BYTES = 450
-"""A removed task leaves a row of this size in the store, before compression."""
+"""Is the size, before compression, of the row that stays in a node's store when a task is removed after the
+retention period.
+"""
 REMOVED_TASK_MEMORY_BYTES = 1_400
-"""A removed task takes this much memory once a node has read its project."""
+"""Is the memory that a task which was removed after the retention period still takes, once a node has loaded the
+task's project.
+"""
 DAY_SECONDS, YEAR_DAYS, GIB = 86_400, 365, 1 << 30
 
 
@@ -54,7 +61,11 @@ class RetainedStorage(NamedTuple):
 
 
 def estimate_retained_storage(steps_per_day: float, retention_days: float, steps_per_task: int) -> RetainedStorage:
-    """Estimate the storage of one cluster. Removal may be late by a fifth of the period, but by at most 25 hours."""
+    """Estimate the storage that one cluster needs with a retention period of ``retention_days``.
+
+    The estimate allows for the removal of old records being late by a fifth of the retention period, but by at most 25
+    hours.
+    """
     days, tasks_per_year = retention_days + min(retention_days / 5, 25 / 24), steps_per_day * YEAR_DAYS / steps_per_task
     sizes = (
         steps_per_day * days * TRANSITION_DISK_KIB * 1024,

@@ -25,7 +25,7 @@ from cluster.security.certificates import KeyPair
 from cluster.security.secret_files import SecretError
 from cluster.security.tls import PeerName
 
-_homes_argument = click.argument("homes", nargs=-1, required=True, type=EXISTING_FOLDER, metavar="HOME...")
+_node_directories_argument = click.argument("homes", nargs=-1, required=True, type=EXISTING_FOLDER, metavar="HOME...")
 
 
 @click.group()
@@ -37,7 +37,7 @@ certs.add_command(replace_authority)
 
 
 @certs.command("list", epilog="Example: swoosh certs list my-cluster/node-1")
-@_homes_argument
+@_node_directories_argument
 @output_option
 def list_(homes: tuple[Path, ...], output: str) -> None:
     """Show when the nodes' certificates expire.
@@ -56,7 +56,7 @@ def list_(homes: tuple[Path, ...], output: str) -> None:
 
 
 @certs.command(epilog="Example: swoosh certs renew my-cluster/node-1 --authority my-cluster")
-@_homes_argument
+@_node_directories_argument
 @click.option(
     "--authority",
     required=True,
@@ -85,9 +85,9 @@ def renew(homes: tuple[Path, ...], authority: Path, days: int) -> None:
 
 
 def _renew_node_certificate(home: Path, authority: Path, days: int) -> datetime:
-    """Replace the node's certificate and key, and the authority's certificate if it expires sooner.
-
-    Return the new expiry.
+    """Give the node in the directory ``home`` a new certificate and key that are valid for ``days`` days, and return
+    the new expiry time. If the certificate authority's own certificate would expire sooner, extend that certificate
+    too.
 
     Raise ValueError, and replace nothing, if the node's own ``ca.crt`` does not trust the authority.
     """
@@ -103,7 +103,7 @@ def _renew_node_certificate(home: Path, authority: Path, days: int) -> datetime:
     name = PeerName(settings.node_id, settings.cluster_id)
     made = certificates.issue_node_certificate(issuer, name, not_before=begin, not_after=until)
     try:
-        certificates.check_issuer(made.certificate, trusted)
+        certificates.check_certificate_issuer(made.certificate, trusted)
     except ValueError as error:
         raise ValueError(
             f"{home.name} keeps its certificate: {error}. Give --authority the directory with the ca.key and ca.crt of "

@@ -18,7 +18,7 @@ from swoosh.chart import Chart
 from swoosh.client import Client
 from swoosh.drawing import ActivePhases, render_dot, render_mermaid, render_svg
 
-_LIVE_TIMEOUT_SECONDS = 5.0
+_LIVE_CHART_TIMEOUT_SECONDS = 5.0
 
 
 @click.command(epilog="Example: swoosh chart --live --project atlas --out atlas.svg")
@@ -38,7 +38,7 @@ _LIVE_TIMEOUT_SECONDS = 5.0
 def chart(form: str, out: Path | None, live: bool, project: str, endpoints: tuple[str, ...], token: str | None) -> None:
     """Draw the statechart of this version; with --live, the cluster's active one."""
     if live:
-        machine, phases = CommandConnection(endpoints, "json", _LIVE_TIMEOUT_SECONDS, token).run_with_client(
+        machine, phases = CommandConnection(endpoints, "json", _LIVE_CHART_TIMEOUT_SECONDS, token).run_with_client(
             lambda client: _fetch_chart_and_phases(client, project)
         )
     else:

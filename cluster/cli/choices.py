@@ -47,7 +47,10 @@ def is_interactive() -> bool:
 
 
 def prompt_for_choice(subject: str, *choices: PromptChoice) -> PromptChoice:
-    """Ask until the user has typed the letter of a choice. Quitting ends the command."""
+    """Prompt until the user has typed the letter of one of ``choices``, and return that choice.
+
+    End the command if the user chooses QUIT.
+    """
     by_letter = {each.letter: each for each in choices}
     while (typed := click.prompt(f"{subject} - {', '.join(each.value for each in choices)}").lower()) not in by_letter:
         print_message(f"Type one of {', '.join(by_letter)}, and then Enter.")

@@ -41,7 +41,7 @@ def clean(repository: Path | None, yes: bool, unmerged: bool, output: str) -> No
         if home := _find_home_to_clean(repository):
             reject_agent_callers(home, "clean")
         items = run_async_command(list_cleanup_items(home, SystemClock(), print_message))
-        _print_items(items, output)
+        _print_cleanup_items(items, output)
         if not unmerged and any(item.use is Removability.UNMERGED for item in items):
             print_message("What is listed as unmerged stays, unless you add --unmerged.")
         chosen = [
@@ -63,7 +63,9 @@ def clean(repository: Path | None, yes: bool, unmerged: bool, output: str) -> No
 
 
 def _find_home_to_clean(repository: Path | None) -> Home | None:
-    """Find the named repository, or else the one that contains the current folder, if there is one."""
+    """Return the repository at the path ``repository``, or the repository that contains the current folder if no
+    path is given. Return None if no path is given and the current folder is in no repository.
+    """
     try:
         return run_async_command(find_home(repository or Path.cwd()))
     except RepositoryError as error:
@@ -73,7 +75,7 @@ def _find_home_to_clean(repository: Path | None) -> Home | None:
         return None
 
 
-def _print_items(items: Sequence[CleanupItem], output: str) -> None:
+def _print_cleanup_items(items: Sequence[CleanupItem], output: str) -> None:
     document = [{"what": item.what, "use": item.use, "bytes": item.size, "parts": item.parts} for item in items]
     if items or output == "json":
         print_result(

@@ -1,5 +1,5 @@
-"""Implements ``swoosh clock``, which shows the nodes' clocks and accepts them after all were wrong
-(swoosh/log_time.py).
+"""Implements ``swoosh clock``, with which an admin makes the cluster accept the current time after the clocks of
+all nodes were wrong (swoosh/log_time.py).
 """
 
 from __future__ import annotations
@@ -50,7 +50,10 @@ def accept(connection: CommandConnection, yes: bool) -> StepToSign:
 
 
 async def _fetch_clock_report(connection: CommandConnection) -> dict[str, Any]:
-    """Fetch the clock readings from the leader's report, or else from any node's."""
+    """Fetch the part of the leader's health report that has its clock readings.
+
+    Use any other node's report if the leader does not respond.
+    """
     found = await survey_cluster(connection)
     reports: list[HealthReport] = sorted(found.reports.values(), key=lambda each: each["consensus"]["role"] != "leader")
     if not reports:

@@ -1,7 +1,7 @@
-"""Reads and extends, for `swoosh member change`, the directory that `swoosh init` made.
+"""Reads and extends, for `swoosh member change`, the cluster directory that `swoosh init` made.
 
 A new node gets the configuration and the shared secrets of an existing member, and its own keys, certificate and store.
-Its directory appears atomically, so an interrupted command leaves all of it or nothing.
+The new node's directory is created atomically, so an interrupted command leaves either the whole directory or nothing.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from cluster.cli.init import (
     CLOCK_SKEW_ALLOWANCE,
     PEER_PORT_OFFSET,
     build_cluster_summary,
-    write_secrets,
+    write_node_secrets,
 )
 from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
 from cluster.config import Address, Misconfigured, format_address
@@ -34,7 +34,7 @@ from cluster.runtime.randomness import SystemEntropy
 from cluster.security import certificates, secret_files
 from cluster.security.certificates import KeyPair
 from cluster.security.node_key import NodeKey
-from cluster.security.secret_files import Vault
+from cluster.security.secret_files import SecretFileDecryptor
 from cluster.security.tls import PeerName
 from swoosh import canonical
 from swoosh import text as text_file
@@ -43,14 +43,21 @@ from swoosh.state import MembersRegion
 
 CONFIG_FILE_NAME = "swoosh.toml"
 NEXT_AUTHORITY_FILE = "ca-next.pem"
-"""This file holds the next authority's certificate and key until `swoosh certs replace-authority` has finished."""
+"""Names the file that holds the certificate and key of the new certificate authority until `swoosh certs
+replace-authority` has finished.
+"""
 _NODE_PATH_KEYS = ("key", "identity", "data", "snapshots")
-"""These configuration keys say where one node keeps its own files. A new node gets their defaults."""
+"""Lists the configuration keys that say where one node keeps its own files.
+
+These keys are not copied to a new node, which uses their default values.
+"""
 _LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
 
 
 def refuse_during_authority_replacement(directory: Path) -> None:
-    """Raise Misconfigured if the authority in this directory must issue no more certificates."""
+    """Raise Misconfigured if the certificate authority in ``directory`` is being replaced, and so must issue no
+    more certificates.
+    """
     if (directory / NEXT_AUTHORITY_FILE).exists():
         raise Misconfigured(
             f"the certificate authority is being replaced; finish `swoosh certs replace-authority {directory}`"
@@ -63,14 +70,16 @@ def derive_peer_address(http: Address) -> Address:
 
 
 def derive_http_address(peer: Address) -> Address:
-    """Return the address at which a node serves callers, given the one at which the other nodes reach it."""
+    """Return the address at which a node serves callers, given the address ``peer`` at which the other nodes reach
+    that node.
+    """
     return peer[0], peer[1] - PEER_PORT_OFFSET
 
 
 class ClusterDirectory:
-    """Manages the files of all nodes on the operator's machine.
+    """Manages the directory on the operator's machine that holds the files of all nodes of a cluster.
 
-    Its methods raise Misconfigured, SecretError and OSError.
+    The methods may raise Misconfigured, SecretError and OSError.
     """
 
     def __init__(self, path: Path) -> None:
@@ -85,8 +94,9 @@ class ClusterDirectory:
             ) from None
 
     def _resolve_node_url(self, row: Mapping[str, str]) -> str:
-        """Return the URL in a row of cluster.json, with https:// if the node no longer serves plain HTTP to
-        everybody.
+        """Return the URL of the node that ``row`` of cluster.json describes.
+
+        Use https:// if the node's configuration restricts plain HTTP.
         """
         with suppress(Misconfigured):
             if read_config_file(self.get_config_path(row["id"]), {}).file.http.plain_http != "anybody":
@@ -97,51 +107,72 @@ class ClusterDirectory:
         """Return the path of a node's configuration file."""
         return self.path / node / CONFIG_FILE_NAME
 
-    def has_node(self, node: str) -> bool:
-        """Return whether this directory contains the node's directory."""
+    def has_node_directory(self, node: str) -> bool:
+        """Return whether the cluster directory contains the directory of ``node``, with its configuration file."""
         return self.get_config_path(node).exists()
 
     def find_first_local_member(self, nodes: Iterable[str]) -> str:
-        """Return the first of these members whose directory is in this one."""
-        for node in filter(self.has_node, nodes):
+        """Return the first of ``nodes`` that has its own directory in the cluster directory.
+
+        Raise Misconfigured if none has.
+        """
+        for node in filter(self.has_node_directory, nodes):
             return node
         raise Misconfigured(f"{self.path} has the directory of no member; copy one here, without its store")
 
     def build_node_url(self, http: Address) -> str:
-        """Build the URL of a new node. It uses TLS if the existing nodes do."""
+        """Build the URL of a new node that serves callers at the address ``http``.
+
+        The URL uses https:// if the existing nodes' URLs do.
+        """
         return f"{next(iter(self.urls.values())).partition(':')[0]}://{format_address(http)}"
 
     def iter_new_node_urls(self, nodes: Iterable[str]) -> Iterator[str]:
-        """Yield the URLs of the nodes that an earlier run has created.
+        """Yield the URL of each of ``nodes`` that an earlier run of `swoosh member change` has created, and that
+        cluster.json does not list yet.
 
-        After the seal, they may be the only ones that respond.
+        Once the change of members is sealed, these new nodes may be the only nodes that respond.
         """
         for node in nodes:
-            if node not in self.urls and self.has_node(node) and (peer := self._read_listed_members(node).get(node)):
+            if (
+                node not in self.urls
+                and self.has_node_directory(node)
+                and (peer := self._read_listed_members(node).get(node))
+            ):
                 yield self.build_node_url(derive_http_address(peer))
 
     def get_peer_addresses(self, node: str, members: MembersRegion) -> dict[str, Address]:
-        """Return the members' peer addresses, preferring those in one node's configuration."""
+        """Return the peer address of each of the cluster's ``members``.
+
+        An address in the configuration of ``node`` takes precedence over the address in the cluster's state.
+        """
         known = {name: (each.host, each.port) for name, each in members.nodes.items() if each.host and each.port}
         known |= self._read_listed_members(node)
         return {name: known[name] for name in members.nodes if name in known}
 
     def list_shared_secrets(self, node: str) -> list[str]:
-        """List the configuration keys of a node that name a secret, except those for the node's own keys."""
-        return [key for key, path in self._iter_configured_paths(node) if _is_sealed(path) or key == "http.tls_key"]
+        """List the keys in the configuration of ``node`` that name a file with a secret, apart from the node's own
+        signing key and identity.
+        """
+        return [
+            key for key, path in self._iter_configured_paths(node) if _is_sealed_file(path) or key == "http.tls_key"
+        ]
 
     def list_external_secrets(self, node: str) -> list[str]:
-        """List the sealed secrets whose file is not in the node's directory here, so that a new node does not get
-        it.
+        """List the keys in the configuration of ``node`` that name an encrypted file which is missing from the
+        local copy of that node's directory. Such a file cannot be copied to a new node.
         """
         return [
             key
             for key, path in self._iter_configured_paths(node)
-            if _is_sealed(path) and not self._is_in_node_directory(node, path)
+            if _is_sealed_file(path) and not self._is_in_node_directory(node, path)
         ]
 
     def read_node_principal(self, node: str, http: Address) -> str:
-        """Read the public key of a new node that an earlier run has created for this address."""
+        """Return the public key of the new ``node``, whose directory an earlier run of `swoosh member change` has
+        created. Raise Misconfigured if the directory was made for another cluster, or for an address other than
+        ``http``.
+        """
         file, home = read_config_file(self.get_config_path(node), {}).file, self.path / node
         if (file.cluster_id, file.node, self._read_listed_members(node).get(node)) != (
             self.cluster_id,
@@ -153,15 +184,17 @@ class ClusterDirectory:
             certificates.parse_private_key(self._open_vault(node).decrypt_file(home / file.key), file.key)
         ).principal
 
-    def make_node(self, node: str, http: Address, key: Key, *, like: str, members: Mapping[str, Address]) -> None:
+    def create_node_directory(
+        self, node: str, http: Address, key: Key, *, like: str, members: Mapping[str, Address]
+    ) -> None:
         """Create the directory of a new node, configured like the existing member ``like``."""
         draft = self.path / f".{node}{DRAFT_SUFFIX}"
         shutil.rmtree(draft, ignore_errors=True)
         draft.mkdir(mode=0o700)
         try:
-            self._write_keys(draft, node, key, like)
-            self._copy_named_files(draft, like)
-            self._write_store(draft, node, http, members)
+            self._write_node_keys(draft, node, key, like)
+            self._copy_configured_files(draft, like)
+            self._create_new_node_store(draft, node, http, members)
             text = set_toml_keys(self._read_config_text(like), "", {"node": node, **dict.fromkeys(_NODE_PATH_KEYS)})
             text = set_toml_keys(text, "http", {"listen": _format_listen_address(http)})
             text = set_toml_keys(
@@ -182,8 +215,10 @@ class ClusterDirectory:
             )
 
     def record_members(self, members: MembersRegion) -> None:
-        """Update the members' configurations and cluster.json to name exactly these members."""
-        for node in filter(self.has_node, members.nodes):
+        """Update the members' configuration files and cluster.json, so that they list exactly the nodes in
+        ``members``.
+        """
+        for node in filter(self.has_node_directory, members.nodes):
             self.write_members_section(node, self.get_peer_addresses(node, members))
         rows = {each["id"]: each for each in self._summary["nodes"] if each["id"] in members.nodes}
         for name, each in members.nodes.items():
@@ -204,11 +239,11 @@ class ClusterDirectory:
             for name, text in read_config_file(self.get_config_path(node), {}).file.members.items()
         }
 
-    def _open_vault(self, node: str) -> Vault:
+    def _open_vault(self, node: str) -> SecretFileDecryptor:
         own = self.path / node / "age.key"
-        return Vault(own if own.exists() else self.path / "offline.key")
+        return SecretFileDecryptor(own if own.exists() else self.path / "offline.key")
 
-    def _write_keys(self, home: Path, node: str, key: Key, like: str) -> None:
+    def _write_node_keys(self, home: Path, node: str, key: Key, like: str) -> None:
         trusted = self.path / certificates.AUTHORITY
         refuse_during_authority_replacement(self.path)
         if not (self.path / "ca.key").exists():
@@ -221,24 +256,26 @@ class ClusterDirectory:
         name = PeerName(node, self.cluster_id)
         made = certificates.issue_node_certificate(issuer, name, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=until)
         certificates.write_node_certificates(home, issuer.certificate, made)
-        write_secrets(
-            home, self._list_spare_recipients(like), {config.TLS_KEY_FILE_NAME: made.key, "node.pem.age": key.pem()}
+        write_node_secrets(
+            home, self._list_offline_recipients(like), {config.TLS_KEY_FILE_NAME: made.key, "node.pem.age": key.pem()}
         )
 
-    def _list_spare_recipients(self, like: str) -> list[str]:
-        """List the recipients of a member's secrets, except that member, which must not be able to read a new
-        node's keys.
+    def _list_offline_recipients(self, like: str) -> list[str]:
+        """List the recipients for whom a new node's secrets are encrypted, besides the new node itself.
+
+        These are the recipients of the existing member ``like``, without that member, which must not be able to read
+        the new node's keys.
         """
         vault = self._open_vault(like)
         if vault.path.parent == self.path:
-            return [vault.read_recipient()]
+            return [vault.read_public_recipient()]
         return [
             each
             for each in secret_files.read_recipients_file(self.path / like / RECIPIENTS_FILE_NAME)
-            if each != vault.read_recipient()
+            if each != vault.read_public_recipient()
         ]
 
-    def _copy_named_files(self, home: Path, like: str) -> None:
+    def _copy_configured_files(self, home: Path, like: str) -> None:
         recipients = secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
         for path in {path for _, path in self._iter_configured_paths(like) if self._is_in_node_directory(like, path)}:
             copy = home / path.relative_to(self.path / like)
@@ -252,10 +289,10 @@ class ClusterDirectory:
             else:
                 shutil.copy(path, copy)
 
-    def _write_store(self, home: Path, node: str, http: Address, members: Mapping[str, Address]) -> None:
-        """Create a store that has no vote until the seal names it.
+    def _create_new_node_store(self, home: Path, node: str, http: Address, members: Mapping[str, Address]) -> None:
+        """Create the store of a new node, which cannot vote until the change of members is sealed.
 
-        Use the default configuration, which is enough for that and, unlike the node's own, names no file that exists
+        Use a default configuration to create the store, because the node's real configuration may name files that exist
         only on the node's machine.
         """
         text = config.render_config_file(
@@ -268,7 +305,9 @@ class ClusterDirectory:
         )
 
     def _iter_configured_paths(self, node: str) -> Iterator[tuple[str, Path]]:
-        """Yield the key and the path for every string in a node's configuration that could name a shared file."""
+        """Yield the key and the resolved path of every string value in the configuration of ``node``, since any
+        string could name a file that nodes share. Skip the keys for the node's own files.
+        """
         for key, text in _iter_toml_strings(read_toml(self.get_config_path(node))):
             if key not in _NODE_PATH_KEYS:
                 yield key, self.path / node / text
@@ -294,7 +333,7 @@ def _is_file(path: Path) -> bool:
         return False
 
 
-def _is_sealed(path: Path) -> bool:
+def _is_sealed_file(path: Path) -> bool:
     return path.suffix == ".age" or (_is_file(path) and secret_files.is_encrypted_file(path))
 
 

@@ -64,7 +64,10 @@ def complete_task_id(ctx: click.Context, _: click.Parameter, incomplete: str) ->
 def _fetch_completions(
     ctx: click.Context, work: Callable[[Client], Coroutine[Any, Any, list[CompletionItem]]]
 ) -> list[CompletionItem]:
-    """Return the completions that ``work`` fetches from the cluster. If no node responds soon, silently return none."""
+    """Return the shell completions that ``work`` fetches from the cluster.
+
+    If no node responds in time, return an empty list without printing an error.
+    """
     endpoints = ctx.params.get("endpoints") or known_clusters.get_selected_cluster(ctx).endpoints or (DEFAULT_ENDPOINT,)
 
     async def ask() -> list[CompletionItem]:

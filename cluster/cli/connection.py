@@ -1,4 +1,7 @@
-"""Connects a command to its cluster. The decorator ``connection_options`` adds the options for that."""
+"""Connects a command to its cluster.
+
+The decorator ``connection_options`` adds the command-line options that choose the cluster.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,8 @@ from typing import Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from cluster.agents.connecting import is_stopped
-from cluster.agents.copies import CopiedRepositoryError, refuse_copy
+from cluster.agents.connecting import are_own_nodes_stopped
+from cluster.agents.copies import CopiedRepositoryError, refuse_copied_repository
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.cli import known_clusters
@@ -56,12 +59,18 @@ class CommandConnection:
 
     @property
     def is_stopped(self) -> bool:
-        """Return whether the cluster belongs on this machine and is not running."""
-        return is_stopped(self.own_nodes.home) if self.own_nodes else all(map(is_closed_local_port, self.endpoints))
+        """Return whether the command's cluster is a local cluster that is not running."""
+        return (
+            are_own_nodes_stopped(self.own_nodes.home)
+            if self.own_nodes
+            else all(map(is_closed_local_port, self.endpoints))
+        )
 
     def create_client(self, key: Key | None = None, *, attempt: float = 5.0, may_start: bool = False) -> Client:
-        """Create a client for these endpoints, which the caller must close. It waits ``attempt`` seconds for each
-        node.
+        """Create a client for the cluster's endpoints. The caller must close the client.
+
+        The client waits up to ``attempt`` seconds for each node. With ``may_start``, it starts the repository's own
+        nodes if they are stopped.
         """
         if key is not None or not all(map(is_plain_loopback_url, self.endpoints)):
             importlib.import_module("aiohttp")  # on a busy machine, loading it in the first request uses up the timeout
@@ -77,9 +86,11 @@ class CommandConnection:
     def run_with_client(
         self, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None, attempt: float = 5.0
     ) -> T:
-        """Run ``work`` with a client, handling errors as ``run_async_command`` does.
+        """Call ``work`` with a client of the cluster, and return its result.
 
-        Start the repository's nodes if they are stopped.
+        On an expected error, end the command with a message instead of a traceback.
+
+        Start the repository's own nodes if they are stopped.
         """
 
         async def go() -> T:
@@ -108,7 +119,11 @@ def parse_endpoint(text: str) -> str:
 
 
 def _parse_endpoints_option(ctx: click.Context, parameter: click.Parameter, texts: tuple[str, ...]) -> tuple[str, ...]:
-    """Split the endpoints in SWOOSH_ENDPOINTS at spaces and commas, and check them."""
+    """Return the validated endpoints for the option --endpoint.
+
+    Unless the option is on the command line, prefer the endpoints of the selected cluster. One value may list several
+    endpoints, separated by spaces or commas.
+    """
     if not known_clusters.is_on_command_line(ctx, parameter):
         texts = known_clusters.get_selected_cluster(ctx).endpoints or texts
     try:
@@ -118,7 +133,11 @@ def _parse_endpoints_option(ctx: click.Context, parameter: click.Parameter, text
 
 
 def _load_token_option(ctx: click.Context, parameter: click.Parameter, path: Path | None) -> str | None:
-    """Read the token from the given file, or else from the named cluster's file, or else from SWOOSH_TOKEN."""
+    """Return the read token for the option --token-file.
+
+    Read it from the file ``path``, or else from the selected cluster's token file. Use SWOOSH_TOKEN only if no cluster
+    is selected.
+    """
     known = known_clusters.get_selected_cluster(ctx)
     path = path or (Path(known.token_file) if known.token_file else None)
     if path is None:
@@ -146,7 +165,7 @@ _endpoint_list_option = click.option(
 
 
 def endpoint_option(command: CommandFunction) -> CommandFunction:
-    """Add --endpoint and --cluster, which may name the endpoints instead."""
+    """Add the options --endpoint and --cluster to ``command``. Either option can supply the cluster's endpoints."""
     return _endpoint_list_option(known_clusters.cluster_option(command))
 
 
@@ -174,7 +193,9 @@ def connection_options(command: CommandFunction) -> CommandFunction:
             exit_with_error(str(error))
         is_given = click.get_current_context().get_parameter_source("timeout") is not ParameterSource.DEFAULT
         result = command(CommandConnection(endpoints, output, timeout, token, nodes, is_given), **arguments)
-        if nodes and nodes.are_in_use and arguments.get("key") and not nodes.home.is_up:  # only changes need a key
+        if (
+            nodes and nodes.are_temporary_nodes_in_use and arguments.get("key") and not nodes.home.is_up
+        ):  # only changes need a key
             print_message("`swoosh up` is not running. Agents and merges go on when you start it.")
         return result
 
@@ -182,26 +203,28 @@ def connection_options(command: CommandFunction) -> CommandFunction:
 
 
 def is_option_given(option: str) -> bool:
-    """Return whether the user has set this option, as opposed to a default or a value from the surrounding
-    repository.
+    """Return whether the user has set ``option``, or --cluster, on the command line or in the environment.
+
+    Return False if the value is a default, or comes from the repository that contains the current folder.
     """
     sources = map(click.get_current_context().get_parameter_source, (option, "cluster"))
     return any(source in (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT) for source in sources)
 
 
 def find_own_nodes(ctx: click.Context) -> NodesOnDemand | None:
-    """Find the nodes of the repository that contains the current folder, if it has any and the command uses its
-    cluster.
+    """Return an object that starts the nodes of the current repository on demand.
+
+    Return None unless that repository has its own nodes, and the command uses their cluster.
 
     Raises:
-        CopiedRepositoryError: The repository must not use that cluster.
+        CopiedRepositoryError: The repository is a copy, which must not use the original's cluster.
     """
     known = known_clusters.get_selected_cluster(ctx)
     if known.endpoints and ParameterSource.COMMANDLINE not in map(ctx.get_parameter_source, ("endpoints", "cluster")):
         with suppress(RepositoryError, OSError, ValueError):
             home = asyncio.run(find_home(Path.cwd()))
             if home.membership().key == known.key:  # and not that of an agent's workspace
-                refuse_copy(home)
+                refuse_copied_repository(home)
                 if home.nodes_folder.exists():
                     return ctx.with_resource(closing(NodesOnDemand(home, known.endpoints)))
     return None

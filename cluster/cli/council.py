@@ -1,7 +1,8 @@
 """Implements ``swoosh council``, which signs an elector's votes and turns votes into a proposal.
 
-The command computes the hash of the member set itself, from the claims in the cluster, and shows the members before it
-uses the key. A vote may be passed on in any way, since it is valid only for one election and one member set.
+The command computes the hash of the council's member set itself, from the role claims in the cluster, and shows the
+members before it signs anything. A vote may be passed on in any way, since it is valid only for one election and one
+member set.
 """
 
 from __future__ import annotations
@@ -22,7 +23,12 @@ from cluster.cli.options import CommandFunction, yes_option
 from cluster.cli.project_options import key_option, project_option
 from cluster.cli.propose import StepToSign, signing_command
 from cluster.cli.queries import fetch_state_or_exit
-from cluster.providers.hmmm_votes import VOTE, build_certificate_inputs, is_signed, parse_message
+from cluster.providers.hmmm_votes import (
+    VOTE_MESSAGE_TYPE,
+    build_certificate_inputs,
+    has_valid_vote_signature,
+    parse_hmmm_message,
+)
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical
 from swoosh.client import Client, Key
@@ -32,7 +38,7 @@ from swoosh.outcome import Refused
 from swoosh.principal import normalise
 from swoosh.proposal import CLUSTER
 from swoosh.quorum import APPROVE_MOTION, EJECT_MOTION_PREFIX, SubmittedVote
-from swoosh.regions.council import CouncilPoll, build_poll
+from swoosh.regions.council import CouncilPoll, build_council_poll
 from swoosh.state import Council, Identity
 
 
@@ -121,14 +127,16 @@ def certify(
             print_message(f"  no vote of {name}")
     if len(good) < asked.poll.threshold:
         exit_with_error(f"{len(good)} of {len(asked.poll.electors)} electors voted; {asked.poll.threshold} are needed")
-    return _build_result_step(asked.poll, list(good.values()), reason)
+    return _build_vote_result_step(asked.poll, list(good.values()), reason)
 
 
 # --- what is voted on -------------------------------------------------------------------------------------------------
 
 
 class ClusterPoll(NamedTuple):
-    """Holds the question that electors vote on, and the id of its cluster."""
+    """Holds a poll about a council, which is the question that electors vote on, together with the id of the
+    cluster in which the poll takes place.
+    """
 
     cluster_id: str
     poll: CouncilPoll
@@ -146,7 +154,9 @@ class ClusterPoll(NamedTuple):
         signature = key.sign_vote(self.cluster_id, asked.project, asked.election, asked.member_set_hash, asked.motion)
         now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
         data = {**ballot, "voter": key.principal, "signature": signature}
-        return canonical.encode({"type": VOTE, "from": key.principal, "timestamp": now.isoformat(), "data": data})
+        return canonical.encode(
+            {"type": VOTE_MESSAGE_TYPE, "from": key.principal, "timestamp": now.isoformat(), "data": data}
+        )
 
     def filter_valid_votes(self, votes: Iterable[SubmittedVote]) -> dict[str, SubmittedVote]:
         """Return the valid votes by voter. For each other vote, print why it does not count."""
@@ -165,11 +175,13 @@ class ClusterPoll(NamedTuple):
         objection = self.poll.objection(vote)
         if objection is not None:
             return objection.reasons[0]
-        return None if is_signed(vote) else "the signature is not the voter's over this ballot"
+        return None if has_valid_vote_signature(vote) else "the signature is not the voter's over this ballot"
 
 
 def _fetch_poll(connection: CommandConnection, project: str, motion: str) -> ClusterPoll:
-    """Derive the question to vote on from the cluster's election, claims and identities."""
+    """Fetch the project's council election, its role claims and the cluster's identities, and build from them the
+    poll on ``motion`` that electors vote on.
+    """
 
     async def read(client: Client) -> tuple[str, State, State]:
         identities, held = (
@@ -181,7 +193,7 @@ def _fetch_poll(connection: CommandConnection, project: str, motion: str) -> Clu
     cluster_id, identities, held = connection.run_with_client(read)
     known = msgspec.convert(identities.projection["Identities"]["Entries"], dict[str, Identity])
     region = msgspec.convert(held.projection["Council"], Council)
-    found = build_poll(project, region, motion, known.get)
+    found = build_council_poll(project, region, motion, known.get)
     if isinstance(found, Refused):
         exit_with_error(found.reasons[0])
     if motion != APPROVE_MOTION and found.member_set_hash != region.member_set_hash:
@@ -192,7 +204,9 @@ def _fetch_poll(connection: CommandConnection, project: str, motion: str) -> Clu
 
 
 def _print_poll(asked: CouncilPoll) -> None:
-    """Show the members that the motion concerns, and the hash computed here."""
+    """Print the motion of the poll ``asked``, the council members that it concerns, and the locally computed hash
+    of the member set.
+    """
     print_message(
         f"{asked.motion} in election {asked.election} of {asked.project}, about {asked.member_set_hash or 'nothing'}:"
     )
@@ -215,7 +229,7 @@ def _parse_votes(lines: Iterable[bytes]) -> Iterator[SubmittedVote]:
     """Parse one message per line, and yield the votes. Skip other messages."""
     for line in lines:
         try:
-            found = parse_message(canonical.parse(line, "message"))
+            found = parse_hmmm_message(canonical.parse(line, "message"))
         except Malformed as error:
             print_message(f"  not counted: {error}")
             continue
@@ -229,10 +243,10 @@ def _fetch_collected_votes(connection: CommandConnection, project: str, motion: 
     return [each for each in votes if each.vote == motion]
 
 
-def _build_result_step(asked: CouncilPoll, votes: list[SubmittedVote], reason: str) -> StepToSign:
-    """Build the step that records the result.
+def _build_vote_result_step(asked: CouncilPoll, votes: list[SubmittedVote], reason: str) -> StepToSign:
+    """Build the proposal that records the result of a council vote in the cluster.
 
-    Its idempotency key names the election, so a repeated proposal changes nothing.
+    The proposal's idempotency key names the election, so sending it again changes nothing.
     """
     about: dict[str, Any] = {"threshold": asked.threshold} if asked.motion == APPROVE_MOTION else {"reason": reason}
     if asked.motion.startswith(EJECT_MOTION_PREFIX):

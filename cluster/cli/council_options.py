@@ -1,4 +1,6 @@
-"""The options with which `swoosh up` gets a council, and how their files are read."""
+"""Defines the options that give `swoosh up` a council, and reads the design brief and the role file that these
+options name.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +12,10 @@ import click
 from cluster.cli.options import EXISTING_FILE, CommandFunction, read_user_file
 
 if TYPE_CHECKING:
-    from cluster.agents.councils.roles import Roles
+    from cluster.agents.councils.roles import CouncilRoleSet
     from cluster.agents.policy.plans.goals import NewGoal
 
-DEFAULT_BRIEF = "BRIEF.md"
+DEFAULT_BRIEF_FILE_NAME = "BRIEF.md"
 
 
 def _parse_role_agents(_context: click.Context, _option: click.Parameter, values: tuple[str, ...]) -> dict[str, str]:
@@ -24,11 +26,12 @@ def _parse_role_agents(_context: click.Context, _option: click.Parameter, values
 
 
 def council_options(command: CommandFunction) -> CommandFunction:
-    """Add --council, --brief, --roles and --role."""
+    """Add the options --council, --brief, --roles and --role to ``command``."""
     council = click.option(
         "--council/--no-council",
         default=None,
-        help=f"Let a council of agents with roles do the work, in cycles. Its brief is {DEFAULT_BRIEF} unless you name "
+        help=f"Let a council of agents with roles do the work, in cycles. Its brief is {DEFAULT_BRIEF_FILE_NAME} "
+        "unless you name "
         "other work. It is remembered. See docs/councils.md.",
     )
     brief = click.option(
@@ -55,36 +58,40 @@ def council_options(command: CommandFunction) -> CommandFunction:
 
 
 def read_brief_file(path: Path, *, auto_accept: bool) -> NewGoal | Path:
-    """Return the goal that a brief states, or its path if it has a checklist, which is then followed as a plan.
+    """Read the design brief at ``path``, and return the goal that it states.
+
+    If the brief has a checklist, return ``path`` instead, so that the file is followed as a plan.
 
     Raises:
-        ValueError: the brief is empty or invalid, or contains a secret.
+        ValueError: The brief is empty or invalid, or contains a secret.
     """
-    from cluster.agents.councils.briefs import read_brief
+    from cluster.agents.councils.briefs import parse_brief
     from cluster.agents.policy.plans.goals import NewGoal
     from cluster.cli import acting
 
     text = read_user_file(path)
-    if isinstance(read_brief(text, str(path)), NewGoal):
+    if isinstance(parse_brief(text, str(path)), NewGoal):
         return acting.build_redacted_goal(text, auto_accept=auto_accept)
     return path
 
 
-def read_role_file(path: Path) -> Roles:
-    """Read a role file. If it marks no role as ``core``, all are required.
+def read_role_file(path: Path) -> CouncilRoleSet:
+    """Read a council's roles from the YAML file ``path``.
+
+    If the file marks no role as ``core``, all roles are required.
 
     Raises:
-        ValueError: the file has mistakes. The message names each.
+        ValueError: The file has mistakes, which the message lists.
     """
-    from cluster.agents.councils.roles import Roles
+    from cluster.agents.councils.roles import CouncilRoleSet
     from cluster.agents.policy.plans.goals import has_secret, normalize_board_text
-    from cluster.providers.role_profiles import owner_first, parse_profiles
+    from cluster.providers.role_profiles import parse_role_profiles, sort_brief_owner_first
     from swoosh.errors import Malformed
     from swoosh.state import CouncilRoleDescription
 
     text = read_user_file(path)
     try:
-        profiles = owner_first(parse_profiles(text.encode()).values())
+        profiles = sort_brief_owner_first(parse_role_profiles(text.encode()).values())
     except Malformed as error:
         raise ValueError(f"{path}: {error.reason}. See docs/councils.md#describe-the-roles") from None
     if has_secret(text):
@@ -95,4 +102,4 @@ def read_role_file(path: Path) -> Roles:
         name, description = normalize_board_text(each.display_name), normalize_board_text(each.description)
         role = CouncilRoleDescription(each.role_name, name, description, each.capabilities)
         (required if each.core or each.default_brief_owner or not has_core else optional).append(role)
-    return Roles(tuple(required), tuple(optional))
+    return CouncilRoleSet(tuple(required), tuple(optional))

@@ -31,16 +31,23 @@ from swoosh.text import replace_unprintable
 
 DEFAULT_LISTED_TASKS = 50
 TASKS_PER_PAGE = 1_000
-"""A node returns at most this many tasks in one response."""
+"""Is the largest number of a council's tasks that a node returns in one response."""
 MAX_WINDOW_POLL_SECONDS = 10.0
-"""A closed window is checked again after at most this time, since the schedule may change meanwhile."""
+"""Is the longest wait before the command checks again whether a council's review window has opened.
+
+The limit is needed because the windows' schedule may change during the wait.
+"""
 NO_TASKS = CouncilTaskPage((), 0, 0)
 
 
 async def read_council_tasks(
     client: Client, project: str, *, limit: int | None = None, task: str = ""
 ) -> CouncilTaskPage:
-    """Read the first ``limit`` tasks of a project's council, all of them, or the one named ``task``."""
+    """Fetch the tasks of a project's council.
+
+    If ``task`` is given, fetch only the task with that id. Otherwise fetch the first ``limit`` tasks, or all tasks if
+    ``limit`` is None.
+    """
     found: dict[str, CouncilTask] = {}
     for offset in range(0, limit or 1 << 62, TASKS_PER_PAGE):
         query = (
@@ -61,14 +68,14 @@ async def read_council_tasks(
 
 
 def find_council_task(connection: CommandConnection, project: str, name: str) -> CouncilTask | None:
-    """Return the council's task with this id, if there is one."""
+    """Return the task of the project's council whose id is ``name``, or None if there is no such task."""
     return next(
         iter(connection.run_with_client(lambda client: read_council_tasks(client, project, task=name)).tasks), None
     )
 
 
 def print_council_tasks(listed: CouncilTaskPage) -> None:
-    """Print one row for each task, and say what the list leaves out."""
+    """Print a table with one row for each council task in ``listed``, and say how many tasks the table leaves out."""
     rows = (
         (each.id, each.cycle, each.stage, to_one_line(each.agent) or None, to_one_line(each.title))
         for each in listed.tasks
@@ -96,7 +103,7 @@ def print_project_status(connection: CommandConnection, project: str) -> None:
 
 
 def format_council_task(task: CouncilTask) -> str:
-    """Describe a task with its result and its verdicts."""
+    """Format a council's task for the terminal, with its result and the reviewers' verdicts."""
     return replace_unprintable("\n".join(_iter_task_lines(task)))
 
 
@@ -113,8 +120,10 @@ def _iter_task_lines(task: CouncilTask) -> Iterator[str]:
         yield f"{to_one_line(each.by)} {verb}" + (f": {each.reason}" if each.reason else "")
 
 
-def review_council(connection: CommandConnection, project: str, key: Key, tasks: Sequence[CouncilTask]) -> None:
-    """Ask for a verdict on each undecided task, and then send all verdicts together. Quitting sends those given."""
+def review_council_tasks(connection: CommandConnection, project: str, key: Key, tasks: Sequence[CouncilTask]) -> None:
+    """Ask the user for a verdict on each of the council's ``tasks`` that is in review, and then send all verdicts
+    to the cluster together. If the user quits early, send the verdicts given so far.
+    """
     waiting, verdicts = [each for each in tasks if each.stage is CouncilTaskStage.IN_REVIEW], []
     with suppress(click.exceptions.Exit):
         for number, task in enumerate(waiting, 1):
@@ -129,7 +138,7 @@ def review_council(connection: CommandConnection, project: str, key: Key, tasks:
                     verdicts.append(CouncilVerdict(task.id, task.result_id, "reject", _ask_for_reason()))
                 case _:
                     pass
-    send_verdicts(connection, project, key, verdicts)
+    send_council_verdicts(connection, project, key, verdicts)
 
 
 def _ask_for_reason() -> str:
@@ -138,8 +147,13 @@ def _ask_for_reason() -> str:
     return reason
 
 
-def send_verdicts(connection: CommandConnection, project: str, key: Key, verdicts: Sequence[CouncilVerdict]) -> None:
-    """Record verdicts as soon as the review window is open. Rejections go last, since they end the review."""
+def send_council_verdicts(
+    connection: CommandConnection, project: str, key: Key, verdicts: Sequence[CouncilVerdict]
+) -> None:
+    """Send ``verdicts`` on a council's tasks to the cluster, and wait for the review window to open if it is closed.
+
+    Send rejections last, since a rejection ends the review.
+    """
     ordered = sorted(verdicts, key=lambda each: each.verdict == "reject")
     for start in range(0, len(ordered), VERDICTS_PER_REQUEST_MAX):
         action, has_explained = (

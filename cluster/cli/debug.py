@@ -1,8 +1,8 @@
 """Implements ``swoosh debug bundle``, which collects diagnostic data in one file that can be sent to others.
 
-Everything is redacted before it is written: the nodes' responses, the configuration and the ends of logs. None of them
+The nodes' responses, the configuration and the ends of logs are all redacted before they are written. None of this data
 should contain a secret, but the file leaves the organisation. So all passwords in a known format are removed, in
-addition to the secrets that the policy forbids. If a node does not respond, the bundle says so.
+addition to the secrets that the secret policy forbids. If a node does not respond, the bundle says so.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ DIAGNOSTIC_ROUTES = {
     **{name: f"/{name}" for name in ("health", "members", "metrics", "outboxes", "rejections", "snapshots")},
     "cluster": "/state?project=@cluster&consistency=local&max_staleness=1000000000",
 }
-"""These routes are fetched from each node. ``cluster`` contains the settings, identities and flags."""
+"""Maps each file name in the debug bundle to the HTTP route that is fetched for it from every node.
+
+The file ``cluster`` contains the cluster's settings, identities and flags.
+"""
 SECRET_NAME_PATTERN = (
     r"(?<![\w.-])[\w.-]*"
     r"(?:passw(?:or)?d|passphrase|pwd|secret|token|api[_-]?key|private[_-]?key|credentials?|otlp_headers)"
@@ -61,11 +64,11 @@ MULTILINE_SECRET_REDACTIONS = (
         r"\1[REDACTED]",
     ),
 )
-"""These patterns redact secrets that span lines: TOML strings, and private keys, even if indented or missing their
-start.
+"""Lists the patterns that redact secrets which span several lines: multi-line TOML strings, and private keys, even
+if a key is indented or its start is cut off.
 """
 MAX_LOG_TAIL_BYTES = 8 << 20
-"""The bundle includes at most this much of the end of each log."""
+"""Is the largest number of bytes from the end of each log file that the debug bundle includes."""
 
 
 @click.group()
@@ -103,7 +106,9 @@ def bundle(connection: CommandConnection, out: Path, files: tuple[Path, ...], po
 
 
 def redact_secrets(scanner: Scanner, data: bytes) -> bytes:
-    """Remove all passwords from the text, and everything that the policy redacts or quarantines."""
+    """Return ``data`` without passwords in known formats, and without any value that the policy of ``scanner``
+    redacts or quarantines.
+    """
     text = scanner.redact_text(_apply_redactions(MULTILINE_SECRET_REDACTIONS, decode_for_scanning(data)))
     return "\n".join(_apply_redactions(PASSWORD_REDACTIONS, line) for line in text.split("\n")).encode()
 

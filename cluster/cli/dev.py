@@ -1,6 +1,7 @@
 """Implements ``swoosh dev``, which runs a cluster for trying SWOOSH and for developing its clients.
 
-``dev_folder`` makes its files, ``dev_cluster`` runs it, and ``cluster.agents.local.dev_record`` lets commands find it.
+The module ``dev_folder`` creates the cluster's files, ``dev_cluster`` runs the cluster, and
+``cluster.agents.local.dev_record`` lets other commands find the cluster.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from cluster.agents.local.supervisor import ServiceFailed
 from cluster.cli import dev_cluster
 from cluster.cli.dev_cluster import DEV_RESTART_POLICY, DevCluster
 from cluster.cli.dev_folder import DEV_NODE_COUNT
-from cluster.cli.dev_sample import Sample
+from cluster.cli.dev_sample import DevSampleProject
 from cluster.cli.errors import run_async_command
 from cluster.cli.init import MAX_PORT, PEER_PORT_OFFSET
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_endpoint_taken
@@ -111,11 +112,11 @@ async def _run_dev_cluster(data: Path | None, port: int | None, *, has_sample: b
     stopped = catch_stop_signals()
     with dev_cluster.open_dev_cluster(data, port, SystemClock(), print_message) as cluster:
         print_message("Starting three nodes. This takes a few seconds.")
-        sample = Sample(cluster.folder, agent, print_message) if has_sample else None
+        sample = DevSampleProject(cluster.folder, agent, print_message) if has_sample else None
         await cluster.run(stopped, lambda: _print_greeting(cluster, sample, is_kept=data is not None), sample)
 
 
-def _print_greeting(cluster: DevCluster, sample: Sample | None, *, is_kept: bool) -> None:
+def _print_greeting(cluster: DevCluster, sample: DevSampleProject | None, *, is_kept: bool) -> None:
     text = (_SAMPLE_GREETING if sample else _GREETING_TEMPLATE).format(
         members=f"Its members are {sample.agent or 'scripts'}." if sample else "",
         first=cluster.endpoints[0],

@@ -27,7 +27,7 @@ from cluster.agents.local.throwaway import (
     remove_abandoned_folders,
 )
 from cluster.cli import dev_folder
-from cluster.cli.dev_sample import Sample
+from cluster.cli.dev_sample import DevSampleProject
 from cluster.cli.local_cluster import LocalServer
 from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS, find_common_leader, survey_nodes_of_cluster
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
@@ -38,9 +38,14 @@ from cluster.runtime.watchdog import stop_tree_if_parent_dies
 from swoosh.client import Client, Key
 
 DEV_RESTART_POLICY = RestartPolicy(pause_seconds=5.0, expects_kills=True)
-"""The pause is long enough to watch the other two nodes elect a leader and go on."""
+"""Says how `swoosh dev` restarts a killed node.
+
+The pause before the restart is long enough for the user to watch the other two nodes elect a leader and go on.
+"""
 STARTUP_TIMEOUT_SECONDS = 120.0
-"""The nodes may take this long to start. Only a very busy machine needs more than a few seconds."""
+"""Is the time that the nodes of `swoosh dev` may take to start. Only a very busy machine needs more than a few
+seconds.
+"""
 _DEV_SERVICE_NAME = "dev"
 
 
@@ -53,18 +58,21 @@ class DevCluster:
         self.endpoints = self._nodes.endpoints
 
     async def run(
-        self, stopped: Awaitable[object], when_serving: Callable[[], None], sample: Sample | None = None
+        self, stopped: Awaitable[object], when_serving: Callable[[], None], sample: DevSampleProject | None = None
     ) -> None:
-        """Run the nodes, and once they serve the helper and the ``sample``, until ``stopped`` is done. The nodes stop
-        last.
+        """Run the nodes until ``stopped`` completes.
+
+        Once all nodes serve, call ``when_serving``, and also run `swoosh helper` and the ``sample`` project. At the
+        end, stop the nodes last.
 
         Raises:
-            ServiceFailed: a node or the helper does not start, or does not stay up.
-            ClientError, ValueError: the cluster of an earlier version could not be given this version's statechart.
+            ServiceFailed: A node or the helper does not start, or does not stay up.
+            ClientError, ValueError: The cluster comes from an earlier version, and its statechart could not be
+                upgraded.
         """
 
         async def serve() -> None:
-            await _wait_until_all_serve(self.folder, self._clock)
+            await _wait_until_all_nodes_serve(self.folder, self._clock)
             async with Client(self.endpoints, key=Key.load(dev_folder.get_user_key_path(self.folder))) as client:
                 await activate_chart(client, LocalServer(), self._nodes.names)
                 when_serving()
@@ -76,10 +84,10 @@ class DevCluster:
 
         await run_and_cancel_in_order(run_until_first_ends(stopped, serve()), self._nodes.run())
 
-    def _build_helper_service(self, sample: Sample | None) -> SupervisedService:
-        """Describe the helper's process.
+    def _build_helper_service(self, sample: DevSampleProject | None) -> SupervisedService:
+        """Build the description of the supervised service that runs `swoosh helper`.
 
-        If this process is killed, the helper gets SIGTERM first, so that it ends its git commands.
+        If `swoosh dev` is killed, the helper first gets SIGTERM, so that it can end its git commands.
         """
         key = str(dev_folder.get_helper_key_path(self.folder))
         excluded = ("--except", sample.project) if sample else ()  # its `swoosh up` serves it
@@ -124,7 +132,10 @@ def open_dev_cluster(
 
 
 def _describe_running_instance() -> str:
-    """Name the address and the process of the running `swoosh dev`. They are unknown just after its start."""
+    """Return a phrase with the address and process id of the running `swoosh dev`, for an error message.
+
+    Return an empty string if these are unknown, as they are just after that process has started.
+    """
     with suppress(OSError):
         if found := dev_record.find_running_dev_cluster():
             pid = pid_file_path(dev_folder.get_cluster_folder(Path(found.key)), _DEV_SERVICE_NAME).read_text().strip()
@@ -133,24 +144,27 @@ def _describe_running_instance() -> str:
 
 
 async def kill_leader(clock: Clock) -> str:
-    """Send SIGKILL to the leader of the running `swoosh dev`, and return its name.
+    """Send SIGKILL to the leader of the running `swoosh dev`, and return the leader's name.
 
-    It waits until a node that was killed earlier is back, so that a failover follows, and not an outage.
+    First wait until any node that was killed earlier is back, so that the kill causes a failover and not an outage.
 
     Raises:
         ServiceFailed: `swoosh dev` is not running, or its nodes do not serve.
-        OSError, ValueError: a file of the cluster cannot be read.
+        OSError, ValueError: A file of the cluster cannot be read.
     """
     if (found := dev_record.find_running_dev_cluster()) is None:
         raise ServiceFailed(dev_record.DEV_NOT_RUNNING_MESSAGE)
     folder = dev_folder.get_cluster_folder(Path(found.key))
-    leader = await _wait_until_all_serve(folder, clock)
+    leader = await _wait_until_all_nodes_serve(folder, clock)
     os.kill(int(pid_file_path(folder, leader).read_text()), signal.SIGKILL)
     return leader
 
 
-async def _wait_until_all_serve(folder: Path, clock: Clock) -> str:
-    """Wait until all nodes serve, and return their leader. Raises ServiceFailed if they do not in time."""
+async def _wait_until_all_nodes_serve(folder: Path, clock: Clock) -> str:
+    """Wait until all nodes of the cluster in ``folder`` serve requests, and return the leader's name.
+
+    Raise ServiceFailed on a timeout.
+    """
     listed, deadline = NodeList.read(folder / NODE_LIST_FILE_NAME), clock.monotonic() + STARTUP_TIMEOUT_SECONDS
     while dev_record.find_running_dev_cluster():
         found = await survey_nodes_of_cluster(listed.cluster_id, listed.endpoints)

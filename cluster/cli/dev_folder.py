@@ -1,9 +1,9 @@
-"""Creates the files of the cluster that `swoosh dev` runs. It makes these additions to those of `swoosh init`:
+"""Creates the files of the cluster that `swoosh dev` runs. They are the files of `swoosh init`, with these additions:
 
 * ``keys/person.pem`` is the user's key, which has the roles admin, operator, policy and proposer.
 * ``<node>/swoosh.toml`` also opens WHOOSH's routes to callers without a token.
-* ``<node>/roles.yaml`` has the default roles, for requests that name none.
-* ``made-by-swoosh-dev`` distinguishes this folder from all others, which `swoosh dev` never changes.
+* ``<node>/roles.yaml`` has the default council roles, for requests that name no roles.
+* ``made-by-swoosh-dev`` marks the folder. `swoosh dev` never changes a non-empty folder without this marker.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster.agents.connecting import RUNNING_LOCK
+from cluster.agents.connecting import RUNNING_LOCK_FILE
 from cluster.agents.councils.roles import DEFAULT_ROLES
 from cluster.agents.local.node_ports import FIRST_PORT, find_free_base_port, read_node_ports, write_node_ports
 from cluster.agents.names import is_locked
@@ -45,7 +45,10 @@ def get_user_key_path(folder: Path) -> Path:
 
 
 def get_helper_key_path(folder: Path) -> Path:
-    """Return the path of the helper's key. It lacks the operator role, so the helper cannot decide a review alone."""
+    """Return the path of the key that `swoosh helper` uses in the cluster of `swoosh dev`.
+
+    The key lacks the operator role, so the helper cannot decide a council's review alone.
+    """
     return folder / "keys" / "proposer.pem"
 
 
@@ -55,11 +58,12 @@ def get_cluster_folder(key: Path) -> Path:
 
 
 def prepare_cluster_folder(folder: Path, port: int | None, clock: Clock, say: Callable[[str], None]) -> None:
-    """Make a cluster in a new or empty folder, or get the one in it ready to start. ``port`` is that of node 1.
+    """Create a cluster in ``folder`` if the folder is new or empty, or else prepare the folder's existing cluster to
+    start. ``port`` is the port of node 1.
 
     Raises:
-        OSError: a port is in use, or the folder holds something else, is in use, or cannot be written.
-        ValueError: a file of the cluster is damaged.
+        OSError: A port is in use, or the folder holds something else, is in use, or cannot be written.
+        ValueError: A file of the cluster is damaged.
     """
     if (folder / MARKER_FILE_NAME).exists():
         _reopen_cluster(folder, port, clock)
@@ -82,7 +86,10 @@ def _list_folder_entries(folder: Path) -> list[Path]:
 
 
 def _create_cluster_files(folder: Path, base_port: int, clock: Clock) -> None:
-    """Make the files in a subfolder first, so that the next start can tell what an interrupted one has left."""
+    """Create the files of a new cluster for `swoosh dev` in ``folder``.
+
+    Write them to a draft subfolder first, so that the next start can recognize the leftovers of an interrupted start.
+    """
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     draft = folder / _DRAFT_FOLDER_NAME
     shutil.rmtree(draft, ignore_errors=True)
@@ -107,11 +114,12 @@ def _format_role_file() -> str:
 
 
 def _reopen_cluster(folder: Path, port: int | None, clock: Clock) -> None:
-    """Prepare an existing cluster to start.
+    """Prepare the existing cluster in ``folder`` to start again.
 
-    Keep its ports unless the user names another, since programs may rely on them.
+    Keep the cluster's ports unless ``port`` names a different port for node 1, since other programs may rely on those
+    ports.
     """
-    if is_locked(folder / RUNNING_LOCK):
+    if is_locked(folder / RUNNING_LOCK_FILE):
         raise OSError(f"another `swoosh dev` is using {folder}; stop it, or name another folder with --data")
     server, earlier = LocalServer(), read_node_ports(folder)
     base_port = find_free_base_port(port or earlier[0], len(earlier) // 2, server)

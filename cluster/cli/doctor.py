@@ -31,7 +31,7 @@ def doctor(
     so it sees that an agent has a login, but not whether that is still valid. It exits with 1 if a problem keeps agents
     from working.
     """
-    from cluster.agents.local.doctor import Severity, run_diagnostics
+    from cluster.agents.local.doctor import DoctorSeverity, run_diagnostics
     from cluster.agents.local.forge_use import ForgeOptions
 
     options = ForgeOptions(True, forge_token_file, forge_api) if forge or forge_token_file or forge_api else None
@@ -40,5 +40,5 @@ def doctor(
     except OSError as error:
         exit_with_error(str(error))
     print_result(output, found, ("TOPIC", "RESULT", "DETAILS"), [(each.topic, each.level, each.text) for each in found])
-    if problems := [each.topic for each in found if each.level is Severity.PROBLEM]:
+    if problems := [each.topic for each in found if each.level is DoctorSeverity.PROBLEM]:
         exit_with_error(f"agents cannot work yet; fix this first: {', '.join(problems)}")

@@ -1,7 +1,8 @@
-"""``swoosh close-project`` ends a project for good. ``swoosh erase`` removes a closed one from all nodes.
+"""Implements ``swoosh close-project``, which ends a project for good, and ``swoosh erase``, which removes a closed
+project from all nodes.
 
-The erasure is one step in the log. Each node then cleans up by itself (cluster/node/cleanup.py), so the command only
-watches, and may be interrupted and run again.
+The erasure is one entry in the log. Each node then deletes its copies by itself (cluster/node/cleanup.py), so the
+command only watches, and may be interrupted and run again.
 """
 
 from __future__ import annotations
@@ -31,7 +32,9 @@ from swoosh.proposal import CLUSTER
 ERASURE_TRANSITION = "PROJECT_ERASED"
 POLL_INTERVAL_SECONDS = 0.5
 NODE_DOWN_AFTER_SECONDS = 5.0
-"""A node that has not reported for this long is down. The command does not wait for it."""
+"""Is the time without a report after which `swoosh erase` considers a node to be down, and stops waiting for that
+node.
+"""
 
 ERASURE_WARNING = """\
 This erases the project {project} from every node: its brief, tasks, messages, records and idempotency keys. It cannot \
@@ -53,7 +56,7 @@ If a secret has leaked, you must still change it.
 
 
 class ErasureStatus(StrEnum):
-    """Says how far a node has got with an erasure."""
+    """Says how far a node has got with deleting its copies of an erased project."""
 
     DONE = "done"
     WORKING = "working"
@@ -147,9 +150,9 @@ def _is_project_closed(state: State) -> bool:
 
 
 def _confirm_and_erase(connection: CommandConnection, project: str, key: Key | None, *, confirmed: bool) -> int:
-    """Warn the user, ask for confirmation, and propose the erasure.
+    """Warn the user, ask for confirmation unless ``confirmed`` is set, and propose the erasure of ``project``.
 
-    Return its log index, or end the command if it is not accepted.
+    Return the log index of the erasure, or end the command if the cluster does not accept the proposal.
     """
     if key is None:
         raise click.UsageError("an erasure needs an admin's key: give --key")
@@ -174,7 +177,11 @@ def _confirm_and_erase(connection: CommandConnection, project: str, key: Key | N
 async def _follow_erasure_progress(
     client: Client, index: int, *, wait: bool, is_quiet: bool
 ) -> dict[str, NodeErasureProgress]:
-    """Print each node's progress whenever it changes, until no node is working any more."""
+    """Poll each node's progress with the erasure at log ``index``, print it whenever it changes, and return the last
+    progress by node.
+
+    With ``wait``, go on until no node is still deleting data. Otherwise poll only once.
+    """
     clock, shown, heard_at = SystemClock(), dict[str, NodeErasureProgress](), dict[str, float]()
     began = clock.monotonic()
     while True:

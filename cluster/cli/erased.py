@@ -1,4 +1,4 @@
-"""Tells the reader of a project that it was erased, by whom and when."""
+"""Builds the notice that tells a user that a project was erased, by whom and when."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ from swoosh.state import Erasure
 
 
 def extract_erasure(projection: Mapping[str, Any]) -> Erasure | None:
-    """Return the erasure recorded in the regions from `GET /state`.
+    """Return the record of a project's erasure from ``projection``, which holds the regions that `GET /state` returned.
 
-    Return None if there is none, or if `Retention` is missing.
+    Return None if the project was not erased, or if the region `Retention` is missing.
     """
     found = projection.get("Retention", {}).get("Erasure")
     return None if found is None else msgspec.convert(found, Erasure)
 
 
 async def fetch_erasure_notice(client: Client, project: str) -> str | None:
-    """Return a sentence that says who erased a project and when.
+    """Return a sentence that says who erased ``project`` and when.
 
-    Return None if it was not erased, or the nodes' release cannot erase.
+    Return None if the project was not erased, or if the nodes run a release that does not support erasure.
     """
     try:
         state = await client.state(project, projection=["Retention"])

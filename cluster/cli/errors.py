@@ -21,9 +21,10 @@ T = TypeVar("T")
 
 
 def run_async_command(work: Coroutine[Any, Any, T]) -> T:
-    """Run a command's coroutine.
+    """Run a command's coroutine ``work``, and return its result.
 
-    On an expected error, exit with one sentence instead of a traceback. Exit code 75 means that the outcome is unknown.
+    On an expected error, exit with a one-sentence message instead of a traceback. If the cluster is unavailable, exit
+    with code 75, which means that the request's outcome is unknown.
     """
     try:
         return asyncio.run(work)

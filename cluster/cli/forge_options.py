@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
 
 def forge_options(note: str = "") -> Callable[[CommandFunction], CommandFunction]:
-    """Return a decorator that adds --forge-token-file and --forge-api.
+    """Return a decorator that adds the options --forge-token-file and --forge-api to a command.
 
-    ``note`` is an extra sentence for the help of both.
+    ``note`` is an extra sentence for the help text of both options.
     """
     token_file = click.option(
         "--forge-token-file",
@@ -32,8 +32,10 @@ def forge_options(note: str = "") -> Callable[[CommandFunction], CommandFunction
     return lambda command: token_file(api(command))
 
 
-async def use_known_forge(home: Home) -> None:
-    """If this clone has used a forge, let git use its token, and keep that from all other programs."""
+async def connect_to_known_forge(home: Home) -> None:
+    """If the repository ``home`` has used a forge before, give git the forge's token, and hide the token from all
+    other programs.
+    """
     from cluster.agents.local.files import forge_settings_path
 
     if forge_settings_path(home).exists():

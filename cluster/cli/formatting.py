@@ -8,11 +8,14 @@ from swoosh import canonical
 
 SHORT_HASH_CHARS = 12
 MAX_CELL_CHARS = 71
-"""A table cell is long enough for a whole hash."""
+"""Is the maximum length of a table cell, which is chosen so that a whole hash fits."""
 
 
 def format_table_cell(value: Any) -> str | None:
-    """Shorten a value of the state for a table cell. The JSON output contains the whole value."""
+    """Format a value from a project's state for a table cell, and truncate it to ``MAX_CELL_CHARS``.
+
+    Return None for an empty value. JSON output is not truncated.
+    """
     if value is None or value == "":
         return None
     text = value if isinstance(value, str) else canonical.encode(value).decode()
@@ -20,7 +23,10 @@ def format_table_cell(value: Any) -> str | None:
 
 
 def shorten_principal(principal: str) -> str:
-    """Return the last characters of a principal, since all principals begin alike."""
+    """Return the last characters of a principal (a public key) as its short form.
+
+    The first characters would not do, since all principals begin alike.
+    """
     return principal[-SHORT_HASH_CHARS:]
 
 

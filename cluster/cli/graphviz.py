@@ -1,4 +1,4 @@
-"""Runs Graphviz to turn DOT text into SVG. Only drawings need it; a node works without it."""
+"""Runs Graphviz to turn DOT text into SVG. Only drawings of the statechart need Graphviz; a node works without it."""
 
 from __future__ import annotations
 

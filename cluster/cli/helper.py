@@ -67,8 +67,8 @@ def helper(
     projects' repositories. It runs each project's check, and thus code that agents wrote, with your rights unless
     --sandbox limits them. See docs/merging.md.
     """
-    from cluster.agents.credentials import CREDENTIALS
-    from cluster.agents.forges.tokens import NoToken, TokenFinder, guard_tokens
+    from cluster.agents.credentials import FORGE_CREDENTIALS
+    from cluster.agents.forges.tokens import NoToken, TokenFinder, hide_forge_tokens
     from cluster.agents.workspace.sandbox import choose_sandbox_mode
     from cluster.worker.helper import ForgeAccess, Helper, HelperSettings
 
@@ -79,15 +79,15 @@ def helper(
     if not forge and (kind is None) != (forge_token_file is None):
         raise click.UsageError("--pull-requests and --forge-token-file must be given together; or use --forge")
     if forge:
-        guard_tokens()
+        hide_forge_tokens()
     key_file = click.get_current_context().meta[KEY_FILE_META_KEY]
-    CREDENTIALS.files.add(key_file.resolve())  # the sandbox hides it, so that no check can sign as the helper
+    FORGE_CREDENTIALS.files.add(key_file.resolve())  # the sandbox hides it, so that no check can sign as the helper
     tokens = TokenFinder(forge_token_file, SystemClock())
     access = ForgeAccess(tokens, forge_api or None, ForgeKind(kind) if kind else None) if forge or kind else None
 
     async def go() -> None:
         if forge_token_file:
-            CREDENTIALS.add(tokens.read_file().value)
+            FORGE_CREDENTIALS.add(tokens.read_token_file().value)
         if kind and not (forge_api or projects):
             print_message(
                 "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."

@@ -15,7 +15,9 @@ from swoosh.client import Client, ClientError, Rejected
 from swoosh.errors import Malformed
 
 ReplayResultRow = tuple[int, str, str, str]
-"""Holds a message's line number, its type, its result, and the reason."""
+"""Holds the outcome of one replayed HMMM message: its line number in the file, its type, its result, and the reason
+for the result.
+"""
 
 
 @click.group()
@@ -51,7 +53,10 @@ def replay(connection: CommandConnection, file: Path) -> None:
 
 
 async def submit_hmmm_message(client: Client, text: bytes) -> tuple[str, str, str]:
-    """Submit one message. Return its type, its result and the reason."""
+    """Submit one HMMM message to the cluster.
+
+    Return the message's type, its result (such as applied, refused or unknown), and the reason for the result.
+    """
     kind = ""
     try:
         message = canonical.parse(text, "message")
@@ -64,7 +69,10 @@ async def submit_hmmm_message(client: Client, text: bytes) -> tuple[str, str, st
 
 
 def _parse_message_response(answer: dict[str, Any]) -> tuple[str, str]:
-    """Extract the result and the reason from a node's response to a vote, an ignored message or a proposal."""
+    """Return the result and its reason from a node's response to an HMMM message.
+
+    The node may have counted the message as a vote, ignored it, or applied it as a proposal.
+    """
     if "votes" in answer:
         count = f"{answer['votes']} of {answer['threshold']} to {answer['vote']}"
         return answer["became"], f"{answer['project']}: {'already decided' if answer['became'] == 'settled' else count}"

@@ -100,9 +100,9 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
         for principal, each in sorted(registry.identities.items(), key=lambda entry: entry[1].name)
         if not each.revoked
         and "node" not in each.roles
-        and not _is_delegated(each, registry.identities)
+        and not _is_delegated_identity(each, registry.identities)
         and not {*each.roles}.isdisjoint(RECEIPT_ROLES)
-        and key.principal not in (principal, *registry.certificates(principal))
+        and key.principal not in (principal, *registry.get_valid_certificates(principal))
     }
     if due and not yes:
         for principal, each in due.items():
@@ -122,25 +122,31 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
     connection.show(due, ("NAME", "ROLES", "PRINCIPAL"), rows, f"Certified now: {len(due)}. No other key needs it.")
 
 
-def _is_delegated(identity: Identity, identities: Mapping[str, Identity]) -> bool:
-    """Return whether an invitation or an invited key vouches for the identity.
+def _is_delegated_identity(identity: Identity, identities: Mapping[str, Identity]) -> bool:
+    """Return whether ``identity`` was registered by an invitation or by an invited key.
 
-    If it were registered again, it would outlive them.
+    An admin must not register such an identity again, because it would then stay valid after the key that registered it
+    is revoked.
     """
     issuer = identities.get(identity.registered_by or "")
-    return issuer is not None and delegation.may_register(issuer, identity)
+    return issuer is not None and delegation.may_register_key(issuer, identity)
 
 
 async def _register_key_again(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
-    """Register a key again unchanged.
+    """Register the key ``principal`` again with its unchanged ``identity``, so that the signing admin certifies the
+    key.
 
-    The step is refused if anything, such as its roles, has changed since ``decided_on``.
+    The cluster refuses the proposal if its state, such as the key's roles, has changed since the state hash
+    ``decided_on``.
     """
     return await register_identity(client, principal, identity, partial(submit_proposal, client, decided_on=decided_on))
 
 
 def _split_comma_lists(texts: tuple[str, ...]) -> tuple[str, ...]:
-    """Split the texts at spaces and commas, since the list of identities shows values with commas."""
+    """Split each of ``texts`` at spaces and commas, and return all the words.
+
+    This lets users paste the comma-separated roles and projects that `swoosh identity list` prints.
+    """
     return tuple(word for text in texts for word in text.replace(",", " ").split())
 
 
@@ -167,9 +173,11 @@ def revoke(connection: CommandConnection, principal: str, yes: bool) -> StepToSi
 
 
 def _resolve_principal(name: str, entries: Mapping[str, Identity]) -> str:
-    """Return the key of the only identity with this name, or with this key suffix from `swoosh log`.
+    """Return the public key of the identity that ``name`` refers to.
 
-    Ignore revoked identities and used invitations.
+    ``name`` is the identity's name, or the end of its key as `swoosh log` shows it.
+
+    Ignore revoked identities and used invitations. End the command unless exactly one identity matches.
     """
     named = {principal: each.name for principal, each in entries.items() if not each.revoked and not each.used_by}
     found = [principal for principal, each in named.items() if each == name]
@@ -212,7 +220,10 @@ def token(connection: CommandConnection, key: Key) -> None:
 
 
 async def fetch_identity_entries(client: Client) -> dict[str, Any]:
-    """Fetch the name, roles and projects of every identity by principal, including revoked ones."""
+    """Fetch the name, roles and projects of every identity, including revoked identities.
+
+    The result's keys are the principals (public keys).
+    """
     found: dict[str, Any] = (await fetch_state_or_exit(client, CLUSTER, "Identities")).projection["Identities"][
         "Entries"
     ]
@@ -228,9 +239,10 @@ def _format_roles(identity: Identity, now_ms: int) -> str:
 
 
 def _format_projects(identity: Identity) -> str:
-    """Format an identity's projects.
+    """Format the projects in which ``identity`` may sign.
 
-    Omit ``@cluster`` for invitations and invited keys, which have it only to register keys.
+    Omit ``@cluster`` for invitations and invited keys, since they have access to ``@cluster`` only in order to register
+    keys.
     """
     is_invited = identity.expires_ms or identity.registered_by
     return ", ".join(each for each in identity.projects if each != CLUSTER or not is_invited) or "every project"

@@ -84,16 +84,16 @@ KEY_ROLES: dict[str, tuple[str, ...]] = {
     "provider": ("provider:*",),
 }
 KEYS_REGENERATED_ON_RESTORE = ("admin", "provider")
-"""These keys are newly generated for a restored cluster."""
+"""Names the keys that are newly generated when a cluster is restored from the state of an earlier cluster."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Describes the cluster to create.
+    """Describes the cluster that `swoosh init` creates.
 
-    Node i (from 1) serves callers on port ``base_port`` + i, and members 100 ports higher.
-
-    If ``at`` gives the address of each node, the nodes use these addresses and listen on all their interfaces.
+    Node i, counting from 1, serves callers on port ``base_port`` + i, and serves the other nodes on a port that is 100
+    higher. If ``at`` gives the address of each node, the nodes use those addresses instead, and listen on all their
+    interfaces.
     """
 
     nodes: int
@@ -103,11 +103,14 @@ class Plan:
     settings: Mapping[str, Any] = field(default_factory=dict)
     insecure: bool = False
     replaces: str = ""
-    """Holds the URL of a running WHOOSH, which keeps serving its callers at first."""
+    """Holds the URL of the running WHOOSH that the new cluster will replace.
+
+    That WHOOSH keeps serving its callers at first.
+    """
     people: Mapping[str, tuple[str, ...]] = field(default_factory=lambda: KEY_ROLES)
-    """Maps the name of each person or program that gets a key to its roles."""
+    """Maps the name of each person or program that gets a signing key to the roles of that key."""
     private: bool = False
-    """Only admins and invited keys may read."""
+    """Says whether only admins and invited keys may read from the cluster."""
 
     def addresses(self) -> dict[str, tuple[Address, Address]]:
         """Map each node's id to the HTTP address and the peer address at which others reach it."""
@@ -118,8 +121,8 @@ class Plan:
             for number, (host, port) in zip(numbers, places, strict=True)
         }
 
-    def listens(self, address: Address) -> Address:
-        """Return the address to listen on for a node that others reach at ``address``."""
+    def get_listen_address(self, address: Address) -> Address:
+        """Return the address on which a node must listen so that others can reach it at ``address``."""
         return ("", address[1]) if self.at else address
 
 
@@ -238,7 +241,9 @@ def init(
 
 
 def _explain_older_chart(directory: Path) -> None:
-    """Tell the operator if the restored state has an older statechart than this release, which stays active."""
+    """Tell the operator how to upgrade if the restored cluster in ``directory`` uses an older statechart than this
+    release has. The older statechart stays active until that upgrade.
+    """
     newest, genesis = (
         config.packaged_chart(),
         genesis_document.decode_genesis((directory / "genesis.json").read_bytes()),
@@ -253,7 +258,10 @@ def _explain_older_chart(directory: Path) -> None:
 def _choose_restore_source(
     context: click.Context, from_snapshot: Path | None, from_store: Path | None
 ) -> StateLoader | None:
-    """Return a loader for the state of the earlier cluster that the options name, or None if they name none."""
+    """Return a function that loads an earlier cluster's state from the path of --from-snapshot or --from-store.
+
+    Return None if neither option is given.
+    """
     given = [
         name
         for name in _OPTIONS_INVALID_WITH_RESTORE
@@ -272,9 +280,11 @@ def _choose_restore_source(
 def create(
     directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: StateLoader | None = None
 ) -> dict[str, Any]:
-    """Create all files of a cluster, with the state from ``source`` if it is given.
+    """Create all files of a cluster in ``directory``, and return the content of ``cluster.json``.
 
-    Return the content of ``cluster.json``. After an error, nothing is left.
+    If ``source`` is given, the cluster starts with the earlier state that ``source`` loads.
+
+    After an error, the files written so far are deleted.
 
     Raises:
         FileExistsError: The directory is not empty.
@@ -373,7 +383,10 @@ def _make_first_store(home: Path, beginning: Path, node: str) -> None:
 
 
 async def _check_cluster_not_started(settings: NodeConfig, clock: Clock) -> None:
-    """Make sure that no other member has started, from the length of its log. An unused log has one entry."""
+    """End the command if another member's log shows that the cluster has already started.
+
+    The log of a cluster that has not started has only one entry.
+    """
     peers = PeerHttpClient(settings.load_peer_credentials(), settings.cluster_id, settings.members)
     try:
         for peer in sorted(settings.members.keys() - {settings.node_id}):
@@ -401,9 +414,9 @@ async def _check_cluster_not_started(settings: NodeConfig, clock: Clock) -> None
 def sign_development_license(
     provider: Key, cluster_id: str, now_ms: int, life_ms: int = LICENSE_LIFETIME_MS
 ) -> dict[str, Any]:
-    """Build a development license.
+    """Build a development license for a cluster, and sign it with the key ``provider``.
 
-    It is a fact signed by the provider, which a node's built-in license provider repeats.
+    The license has the form of a signed fact, which each node's built-in license provider reports to the cluster.
     """
     until = now_ms + life_ms
     fact = {
@@ -419,7 +432,7 @@ def sign_development_license(
 
 
 def renew_license(directory: Path, cluster_id: str, clock: Clock) -> None:
-    """Give the cluster in a directory that ``create`` made a fresh development license."""
+    """Write a fresh development license for the cluster in ``directory``, which `swoosh init` has made."""
     provider = Key.load(directory / "keys" / "provider.pem")
     license = sign_development_license(provider, cluster_id, clock.wall_us() // 1000)
     (directory / "license.json").write_bytes(canonical.encode(license))
@@ -434,7 +447,7 @@ def _write_node_directories(
     authority = certificates.create_authority(cluster_id, not_before=begin, not_after=now + AUTHORITY_LIFETIME)
     certificates.write_authority_files(directory, authority)
     members = {node: peer for node, (_, peer) in addresses.items()}
-    identity, offline = secret_files.generate_identity()
+    identity, offline = secret_files.generate_age_identity()
     write_private_file(directory / "offline.key", identity)
     for node, (http, peer) in addresses.items():
         home = directory / node
@@ -444,14 +457,14 @@ def _write_node_directories(
             authority, name, not_before=begin, not_after=now + CERTIFICATE_LIFETIME
         )
         credentials = certificates.write_node_certificates(home, authority.certificate, certificate)
-        write_secrets(
+        write_node_secrets(
             home, [offline], {config.TLS_KEY_FILE_NAME: credentials.key, "node.pem.age": node_keys[node].pem()}
         )
         text = config.render_config_file(
             node=node,
             cluster_id=cluster_id,
-            http=plan.listens(http),
-            peer=plan.listens(peer),
+            http=plan.get_listen_address(http),
+            peer=plan.get_listen_address(peer),
             members=members,
             insecure=plan.insecure,
             replaces=plan.replaces,
@@ -460,9 +473,12 @@ def _write_node_directories(
         _write_new_file(home / "swoosh.toml", text.encode())
 
 
-def write_secrets(home: Path, offline: Sequence[str], plain: Mapping[str, bytes]) -> None:
-    """Create the node's identity, and encrypt its secrets for it and for the offline recipients."""
-    identity, recipient = secret_files.generate_identity()
+def write_node_secrets(home: Path, offline: Sequence[str], plain: Mapping[str, bytes]) -> None:
+    """Create an age identity in the node's directory ``home``.
+
+    Write each secret in ``plain`` to a file there, encrypted for that identity and for the ``offline`` recipients.
+    """
+    identity, recipient = secret_files.generate_age_identity()
     write_private_file(home / "age.key", identity)
     _write_new_file(home / "recipients.txt", "\n".join(["# this node", recipient, "# offline", *offline, ""]).encode())
     for name, content in plain.items():

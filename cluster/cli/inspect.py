@@ -1,6 +1,7 @@
 """Implements ``swoosh status``, ``health``, ``projects`` and ``state``, which print read-only reports about a cluster.
 
-The overall verdict uses the responses of all endpoints, never one node's report about the others.
+The verdict on the cluster's health uses the responses of all endpoints, and never relies on what a single node reports
+about the others.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from cluster.cli.project_status import (
     format_attention_lines,
     format_status_lines,
     parse_project_status,
-    summarize_awaited_items,
+    summarize_wait_reasons,
 )
 from cluster.cli.queries import PROJECTS_PER_PAGE, iter_project_rows, resolve_log_position
 from cluster.runtime.clock import SystemClock
@@ -36,8 +37,9 @@ from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 
 WATCH_INTERVAL_SECONDS = 1.0
 STATUS_TIMEOUT_SECONDS = 1.8
-"""``swoosh status`` waits this long for a node. A frozen node never responds, and the others have noticed that by
-then.
+"""Is the time that ``swoosh status`` waits for a node.
+
+A frozen node never responds, and this time is long enough for the other nodes to have noticed that it is frozen.
 """
 STATUS_COLUMNS = (
     "NODE",
@@ -63,8 +65,10 @@ _OPEN_READ_WARNINGS = (
         "their callers tokens, and remove anonymous under [whoosh] in swoosh.toml.",
     ),
 )
-"""Pairs each value of `readers` in a node's report that protects only one of two routes to the same data with a
-warning.
+"""Lists the warnings for a node that requires a token on only one of two routes to the same data: ``/state`` or
+WHOOSH's routes.
+
+Each warning is paired with the value of `readers` in a node's health report that triggers it.
 """
 
 HealthReport = dict[str, Any]
@@ -82,7 +86,9 @@ class ClusterHealth(IntEnum):
 
 
 class StateAgreement(NamedTuple):
-    """Counts how many of all nodes have the same state at the same index."""
+    """Says that ``agreeing`` of the cluster's ``nodes`` have the same state hash ``cluster_hash`` at the log index
+    ``at_index``.
+    """
 
     agreeing: int
     nodes: int
@@ -95,11 +101,12 @@ class StateAgreement(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ClusterSurvey:
-    """Holds the reports of the endpoints that responded, and the errors of the others.
+    """Holds the health ``reports`` of the nodes that responded to a survey, and in ``silent`` the error of each
+    endpoint that did not respond.
 
-    ``members`` holds the rows of `GET /members`, and ``refusal`` says why no node returned them. ``projects`` holds the
-    first page of `GET /projects`. Only ``swoosh status`` fetches these. ``removed`` lists the former members that
-    responded, whose reports do not count.
+    ``removed`` lists the former members that responded, whose reports do not count. Only ``swoosh status`` fills the
+    other fields: ``members`` holds the rows of `GET /members`, ``refusal`` says why no node returned those rows, and
+    ``projects`` holds the first page of `GET /projects`.
     """
 
     reports: dict[str, HealthReport]
@@ -117,7 +124,7 @@ class ClusterSurvey:
 
     @property
     def verdict(self) -> ClusterHealth:
-        """Return the worst health status that the reports prove."""
+        """Return the cluster's overall health, which is the most severe condition that the nodes' reports show."""
         if not self.reports:
             return ClusterHealth.UNREACHABLE
         if self._has_diverged():
@@ -143,17 +150,21 @@ class ClusterSurvey:
 
     @property
     def fault_tolerance(self) -> int:
-        """Return how many more nodes may fail, according to the nodes that reach a majority."""
+        """Return how many more nodes may fail before the cluster loses its majority, according to the nodes that
+        reach a majority.
+        """
         heard = [r["consensus"]["faults_left"] for r in self.reports.values() if r["consensus"]["quorum"]]
         return max(heard, default=0)
 
     def iter_warnings(self) -> Iterator[str]:
-        """Yield warnings about membership changes, differing settings, and data that anybody can read although it
-        seems to need a token. All of these may be intended, so the verdict ignores them.
+        """Yield warnings about membership changes, settings that differ between nodes, an outdated statechart, and data
+        that anybody can read although it seems to need a token.
+
+        These conditions may be intended, so they do not affect the cluster's health verdict.
         """
         yield from self.describe_member_changes()
         yield from self.describe_setting_differences()
-        if self._has_older_chart():
+        if self._has_outdated_active_chart():
             yield (
                 "The cluster runs an older statechart than its nodes have, so newer features are off. "
                 "Once you will not go back to an older release, run `swoosh upgrade activate`."
@@ -162,8 +173,10 @@ class ClusterSurvey:
             if nodes := sorted(node for node, report in self.reports.items() if report.get("readers") == readers):
                 yield f"Reads are open on {', '.join(nodes)}: {warning}"
 
-    def _has_older_chart(self) -> bool:
-        """Whether every node has answered, and has a newer statechart than the active one, as after a restore."""
+    def _has_outdated_active_chart(self) -> bool:
+        """Return whether every node has responded, and has a newer statechart than the cluster's active statechart,
+        as happens after a restore.
+        """
         newest = [each.get("charts", [None])[0] not in (None, each.get("chart_hash")) for each in self.reports.values()]
         return bool(newest) and all(newest) and not self.silent
 
@@ -181,8 +194,9 @@ class ClusterSurvey:
             yield f"{node} was removed from the cluster. Take it out of --endpoint or SWOOSH_ENDPOINTS."
 
     def describe_setting_differences(self) -> Iterator[str]:
-        """Describe each setting that must be equal on all nodes but is not, from the view of the node that differs
-        from most others.
+        """Yield a warning for each setting that must be equal on all nodes but is not.
+
+        The warning names the node whose value differs from the most other nodes.
         """
         differing_by_node = {node: report.get("settings_differ", {}) for node, report in sorted(self.reports.items())}
         for setting in sorted({setting for differing in differing_by_node.values() for setting in differing}):
@@ -193,8 +207,9 @@ class ClusterSurvey:
             )
 
     def find_agreement(self) -> StateAgreement | None:
-        """Find the largest group of verified nodes with the same hash at the same index. Return None if there is
-        none.
+        """Return the largest group of nodes that report the same verified state hash at the same log index.
+
+        Return None if no node has verified its state yet.
         """
         found = Counter(
             (report["consensus"]["last_applied"], report["cluster_hash"])
@@ -207,7 +222,10 @@ class ClusterSurvey:
         return StateAgreement(agreeing, len(self.reports) + len(self.silent), index, cluster_hash)
 
     def iter_table_rows(self) -> Iterator[tuple[Any, ...]]:
-        """Yield the rows of the status table. A node that did not respond is shown as the others see it."""
+        """Yield one row of the status table for each node.
+
+        For a node that did not respond, use what the other nodes report about it.
+        """
         newest = max((report["consensus"]["commit_index"] for report in self.reports.values()), default=0)
         peers = self._get_leader_view_of_peers()
         for node in sorted(self.reports.keys() | peers.keys() | self.members.keys()):
@@ -243,8 +261,9 @@ class ClusterSurvey:
 
 
 def _is_fully_healthy(report: HealthReport) -> bool:
-    """Return whether a node reports no problem with itself, the others or the license. Projects wait without a
-    license.
+    """Return whether a node's health ``report`` shows no problem with the node, its peers or the cluster's license.
+
+    A missing license counts as a problem, because projects cannot proceed without a license.
     """
     return report["status"] == "healthy" and report["licensed"] is not False and not report["degraded"]
 
@@ -260,9 +279,10 @@ async def survey_endpoints(endpoints: Sequence[str], timeout: float, project: st
     return ClusterSurvey(reports, silent)
 
 
-def _survey_if_stopped(connection: CommandConnection) -> ClusterSurvey | None:
-    """Return an empty survey if the repository's own nodes are stopped, because another program may now have their
-    ports.
+def _build_survey_if_nodes_stopped(connection: CommandConnection) -> ClusterSurvey | None:
+    """If the repository's own nodes are stopped, return a survey in which no node responds. Otherwise return None.
+
+    The endpoints of stopped nodes must not be contacted, because another program may now have their ports.
     """
     if not (connection.own_nodes and connection.is_stopped):
         return None
@@ -273,7 +293,7 @@ def _survey_if_stopped(connection: CommandConnection) -> ClusterSurvey | None:
 async def survey_cluster(connection: CommandConnection, project: str = DEFAULT_PROJECT) -> ClusterSurvey:
     """Survey the endpoints of a command's cluster, leaving out former members."""
     return (
-        _survey_if_stopped(connection)
+        _build_survey_if_nodes_stopped(connection)
         or (await survey_endpoints(connection.endpoints, connection.timeout, project)).exclude_removed_members()
     )
 
@@ -281,7 +301,11 @@ async def survey_cluster(connection: CommandConnection, project: str = DEFAULT_P
 async def fetch_member_reports(
     endpoints: Sequence[str], timeout: float, token: str | None = None
 ) -> tuple[dict[str, HealthReport], str]:
-    """Fetch the nodes' reports on every member. Also return the reason if the nodes refused the request."""
+    """Fetch `GET /members` from every endpoint.
+
+    Return the merged report on each member by node id, and the reason if the nodes refused the request, or else an
+    empty string.
+    """
     answers = await asyncio.gather(
         *(_get_once_or_error(endpoint, timeout, "/members", token) for endpoint in endpoints)
     )
@@ -292,8 +316,10 @@ async def fetch_member_reports(
     ), refusal
 
 
-async def fetch_first_project_page(endpoints: Sequence[str], timeout: float, token: str | None) -> HealthReport:
-    """Return the first page of projects from the first of these nodes that gives it, and otherwise no page."""
+async def fetch_first_projects_response(endpoints: Sequence[str], timeout: float, token: str | None) -> HealthReport:
+    """Return the response to `GET /projects`, which holds the first page of projects, from the first of
+    ``endpoints`` that answers. Return an empty dict if no endpoint answers.
+    """
     for endpoint in endpoints:
         page = await _get_once_or_error(
             endpoint, timeout, "/projects", token, limit=PROJECTS_PER_PAGE, consistency="local"
@@ -304,9 +330,11 @@ async def fetch_first_project_page(endpoints: Sequence[str], timeout: float, tok
 
 
 def merge_member_reports(found: Mapping[str, Mapping[str, HealthReport]]) -> dict[str, HealthReport]:
-    """Return the response that covers the most members, noting which nodes cannot reach a member that others can.
+    """Merge several nodes' responses to `GET /members` into one report for each member.
 
-    ``found`` has the rows of each node that responded.
+    ``found`` maps each responding node to its rows by member.
+
+    Use the response that knows the most members. In each member's row, note which nodes cannot reach that member.
     """
 
     def trouble(member: str, row: HealthReport) -> str | None:
@@ -351,16 +379,16 @@ def status(connection: CommandConnection, watch: bool) -> None:
             fetch_member_reports(connection.endpoints, patience, connection.token),
         )
         answering = [each for each in connection.endpoints if each not in found.silent]
-        page = await fetch_first_project_page(answering, patience, connection.token) if found.leader else {}
+        page = await fetch_first_projects_response(answering, patience, connection.token) if found.leader else {}
         return replace(found.exclude_removed_members(), members=members, refusal=refusal, projects=page)
 
     async def show() -> ClusterHealth:
         clock = SystemClock()
         while True:
-            found = _survey_if_stopped(connection) or await look()
+            found = _build_survey_if_nodes_stopped(connection) or await look()
             if watch and not connection.is_json_output:
                 click.clear()
-            print_status(found, as_json=connection.is_json_output)
+            print_cluster_status(found, as_json=connection.is_json_output)
             if not watch:
                 return found.verdict
             await clock.sleep(WATCH_INTERVAL_SECONDS)
@@ -370,8 +398,10 @@ def status(connection: CommandConnection, watch: bool) -> None:
         raise click.exceptions.Exit(int(verdict))
 
 
-def print_status(found: ClusterSurvey, *, as_json: bool = False) -> None:
-    """Print the status table and a summary."""
+def print_cluster_status(found: ClusterSurvey, *, as_json: bool = False) -> None:
+    """Print the output of ``swoosh status`` for the survey ``found``: the table of nodes, any warnings, and a
+    summary.
+    """
     agreement, projects = found.find_agreement(), found.projects.get("projects", [])
     if as_json:
         agree = agreement._asdict() if agreement else None
@@ -456,7 +486,7 @@ def projects(connection: CommandConnection) -> None:
                 row["phases"].get("Execution"),
                 shorten_hash(row["state_hash"]),
             ),
-            *(row.get("condition"), summarize_awaited_items(parse_project_status(row))),
+            *(row.get("condition"), summarize_wait_reasons(parse_project_status(row))),
         )
         for row in found
     )

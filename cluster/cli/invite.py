@@ -15,7 +15,7 @@ from cluster.agents.local.project import read_repository_address
 from cluster.agents.names import to_agent_name
 from cluster.agents.policy.startup.start import ProjectRights
 from cluster.cli.connection import CommandConnection, connection_options
-from cluster.cli.join import address_option, is_loopback, warn_of_plain_http
+from cluster.cli.join import address_option, is_loopback_url, warn_of_plain_http
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import key_option, project_option
@@ -70,7 +70,7 @@ def invite(
     valid_ms = max(1, round(hours * HOUR_MS))
 
     async def make(client: Client) -> InvitationToken:
-        home = await _find_matching_home(connection, project)
+        home = await _find_project_repository(connection, project)
         endpoints = list_invitation_endpoints(home, connection.endpoints) if home else connection.endpoints
         repository = await _find_shared_remote_url(client, home, project)
         cluster_id, seed = (await client.health())["cluster_id"], SystemEntropy().token(KEY_SEED_BYTES)
@@ -91,15 +91,17 @@ def invite(
     click.echo(command)
     print_message(f"\n{name} may then {invitation.rights.text} in {project}.")
     print_message(f"That machine must reach {invitation.repository} and {', '.join(invitation.endpoints)}.")
-    if all(map(is_loopback, invitation.endpoints)):
+    if all(map(is_loopback_url, invitation.endpoints)):
         print_message(
             "The latter works only here or through an SSH tunnel. For another address, invite again with --address."
         )
     warn_of_plain_http(invitation.endpoints)
 
 
-async def _find_matching_home(connection: CommandConnection, project: str) -> Home | None:
-    """Return the repository that contains the current folder, if it belongs to this cluster and project."""
+async def _find_project_repository(connection: CommandConnection, project: str) -> Home | None:
+    """Return the repository that contains the current folder, if that repository belongs to ``project`` in the
+    cluster of ``connection``. Otherwise return None.
+    """
     with suppress(GitError, OSError, ValueError):
         home = await find_home(Path.cwd())
         member = home.membership()

@@ -1,5 +1,6 @@
-"""Implements ``swoosh join``, which joins this machine to a project by invitation, and then runs `swoosh up` on
-request.
+"""Implements ``swoosh join``, which joins this machine to a project by invitation.
+
+If the user adds options of `swoosh up`, the command then runs `swoosh up` with them.
 """
 
 from __future__ import annotations
@@ -29,9 +30,10 @@ _OPTIONS_INVALID_WITH_INVITATION = ("join", "key", "token_file", "project", "nod
 
 
 def address_option(what: str) -> Callable[[CommandFunction], CommandFunction]:
-    """Build the option --address URL.
+    """Return a decorator that adds the option --address URL to a command, with the help text ``what``.
 
-    The command gets the validated ``addresses``, each with a scheme only if one was typed.
+    The command receives the validated values as ``addresses``. An address has a scheme, such as http://, only if the
+    user typed a scheme.
     """
 
     def check(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> tuple[str, ...]:
@@ -46,15 +48,17 @@ def address_option(what: str) -> Callable[[CommandFunction], CommandFunction]:
     )
 
 
-def is_loopback(url: str) -> bool:
-    """Return whether an endpoint is on the same machine as its client."""
+def is_loopback_url(url: str) -> bool:
+    """Return whether the host of ``url`` is a loopback address, such as localhost or 127.0.0.1."""
     host = urlsplit(url).hostname or ""
     return host in ("localhost", "::1") or host.startswith("127.")
 
 
 def warn_of_plain_http(endpoints: tuple[str, ...]) -> None:
-    """Print a warning if a joined machine's requests would cross the network unencrypted."""
-    if plain := [each for each in endpoints if each.startswith("http:") and not is_loopback(each)]:
+    """Print a warning if any of ``endpoints`` uses plain HTTP to another machine, so that requests would cross the
+    network unencrypted.
+    """
+    if plain := [each for each in endpoints if each.startswith("http:") and not is_loopback_url(each)]:
         print_message(
             f"Traffic to {', '.join(plain)} is not encrypted; use it only in a network that you trust (docs/tls.md)."
         )

@@ -1,10 +1,11 @@
-"""Implements ``swoosh keys``, which manages signing keys and the identities that decrypt secrets.
+"""Implements ``swoosh keys``, which manages signing keys and the age identities that decrypt secrets.
 
 A private key never leaves its file.
 
-A node's secrets are next to its ``swoosh.toml``, encrypted to the recipients in ``recipients.txt``: first the node's
-own, then the offline one. Rotation rewrites every file in two steps. If it is interrupted, the current identity can
-still decrypt everything.
+A node's secrets are next to its ``swoosh.toml``, encrypted for the recipients in ``recipients.txt``: first the node's
+own identity, then the offline identity. Rotating a node's identity encrypts every secret twice: first for both the old
+and the new identity, and then without the old identity. So the node's current identity can decrypt every secret even if
+the rotation is interrupted.
 """
 
 from __future__ import annotations
@@ -24,14 +25,14 @@ from cluster.cli.output import output_option, print_result
 from cluster.config import Misconfigured
 from cluster.runtime.durable import replace_file_atomically, sync_tree
 from cluster.security import owners, secret_files
-from cluster.security.secret_files import AGE_FILE_SUFFIX, SecretError, Vault
+from cluster.security.secret_files import AGE_FILE_SUFFIX, SecretError, SecretFileDecryptor
 from swoosh import text as text_file
 from swoosh.client import Key
 
 RECIPIENTS_FILE_NAME = "recipients.txt"
 OWN_RECIPIENT_COMMENT = "# this node"
 
-_home_argument = click.argument("home", type=EXISTING_FOLDER)
+_node_directory_argument = click.argument("home", type=EXISTING_FOLDER)
 
 
 @click.group()
@@ -51,7 +52,7 @@ def new(path: Path, is_age: bool, output: str) -> None:
     Only you can read the file. An existing file is never overwritten.
     """
     key = Key.generate()
-    identity, recipient = secret_files.generate_identity()
+    identity, recipient = secret_files.generate_age_identity()
     try:
         secret_files.write_private_file(path, identity if is_age else key.pem())
         sync_tree(path)
@@ -85,7 +86,7 @@ def show_key(path: Path, output: str) -> None:
 
 
 @keys.command(epilog="Example: swoosh keys recipients my-cluster/node-1")
-@_home_argument
+@_node_directory_argument
 @output_option
 def recipients(home: Path, output: str) -> None:
     """List who can decrypt a node's secrets.
@@ -94,7 +95,7 @@ def recipients(home: Path, output: str) -> None:
     """
     try:
         vault, secrets = _load_vault(home), list_sealed_files(home)
-        own = vault.read_recipient()
+        own = vault.read_public_recipient()
         listed = secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
         for path in secrets:
             vault.decrypt_file(path)
@@ -139,7 +140,7 @@ def seal(path: Path, into: Path | None) -> None:
 
 
 @keys.command(epilog="Example: swoosh keys rotate my-cluster/node-1")
-@_home_argument
+@_node_directory_argument
 def rotate(home: Path) -> None:
     """Replace the key that decrypts a node's secrets.
 
@@ -148,9 +149,9 @@ def rotate(home: Path) -> None:
     """
     try:
         held = _load_vault(home)
-        own = held.read_recipient()
+        own = held.read_public_recipient()
         others = _list_other_recipients(home / RECIPIENTS_FILE_NAME, own)
-        identity, recipient = secret_files.generate_identity()
+        identity, recipient = secret_files.generate_age_identity()
         plain = {path: held.decrypt_file(path) for path in list_sealed_files(home)}
         _seal_files(plain, [own, recipient, *others])
         replace_file_keeping_owner(held.path, identity)
@@ -174,9 +175,9 @@ def rotate(home: Path) -> None:
 
 
 def _list_other_recipients(path: Path, own: str) -> list[str]:
-    """List the recipients other than the node.
+    """List the recipients in the file ``path`` other than the node's own recipient ``own``.
 
-    Also leave out its previous identity, which the file still names after an interrupted rotation.
+    Also leave out the node's previous identity, which the file still names after an interrupted key rotation.
     """
     listed, lines = secret_files.read_recipients_file(path), text_file.decode_text_file(path.read_bytes()).splitlines()
     last = [below.strip() for line, below in pairwise(lines) if line.strip() == OWN_RECIPIENT_COMMENT]
@@ -184,7 +185,9 @@ def _list_other_recipients(path: Path, own: str) -> list[str]:
 
 
 def list_sealed_files(home: Path) -> list[Path]:
-    """List a node's encrypted files: those in its directory, and those elsewhere that its configuration names."""
+    """List the encrypted files of the node in the directory ``home``: the files in that directory, and files
+    elsewhere that the node's configuration names.
+    """
     settings = config.load_config(home / "swoosh.toml")
     used = filter(secret_files.is_encrypted_file, (*settings.used, *(settings.caller_tls or ())))
     found = (
@@ -196,7 +199,7 @@ def list_sealed_files(home: Path) -> list[Path]:
     return sorted({path.resolve() for path in found})
 
 
-def _load_vault(home: Path) -> Vault:
+def _load_vault(home: Path) -> SecretFileDecryptor:
     return config.load_config(home / "swoosh.toml").vault
 
 
@@ -206,10 +209,12 @@ def _seal_files(plain: dict[Path, bytes], recipients: Iterable[str]) -> None:
 
 
 def replace_file_keeping_owner(path: Path, data: bytes, *, mode: int = 0o600) -> None:
-    """Replace a file atomically, or its target if it is a link. The new content is on disk when this returns.
+    """Atomically replace the content of the file ``path`` with ``data``, and sync it to disk.
 
-    The file keeps its owner, group and mode, so that the node can still read it when root replaces it. A new file gets
-    ``mode``, and the owner of its directory.
+    If ``path`` is a link, replace the link's target.
+
+    The file keeps its owner, group and mode, so that a node can still read the file after root has replaced it. A new
+    file gets ``mode``, and the owner of its directory.
     """
     path = path.resolve()
     with replace_file_atomically(path) as draft:

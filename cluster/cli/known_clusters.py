@@ -1,12 +1,15 @@
-"""Finds a command's cluster. ``--cluster NAME`` reads endpoints, key and token from ``~/.config/swoosh/NAME.toml``.
+"""Finds the cluster that a command uses.
+
+``--cluster NAME`` reads endpoints, key and token from ``~/.config/swoosh/NAME.toml``.
 
 The command line takes precedence, then the named cluster, then the environment. So a variable that was set for one
 cluster never applies to another. Without any of these, a command in a git repository uses the cluster and project that
-`swoosh up` has set up for it. A running `swoosh dev` comes last, after a node on the default port. Its key is also used
-if the given endpoints are its own.
+`swoosh up` has set up for that repository. A running `swoosh dev` comes last, after a node on the default port. The key
+of `swoosh dev` is also used if all the given endpoints belong to `swoosh dev`.
 
-An agent's command has SWOOSH_FOLDER set to its workspace. It then uses the workspace's cluster and key in any working
-directory, unless that is a repository of another cluster or project. So it does not sign as the user.
+A command that an agent runs has SWOOSH_FOLDER set to the agent's workspace. The command then uses the workspace's
+cluster and key in any working directory, unless that directory is in a repository of another cluster or project. So an
+agent's command does not sign as the user.
 """
 
 from __future__ import annotations
@@ -36,22 +39,27 @@ def read_token_variable() -> str | None:
 
 
 def get_selected_cluster(ctx: click.Context) -> Membership:
-    """Return the cluster that ``--cluster`` names, or else the repository's.
+    """Return the settings of the cluster that ``--cluster`` names, or else of the current repository's cluster.
 
-    Return an empty value if there is neither, or if the command line only gives endpoints of a cluster other than the
-    repository's.
+    Return an empty ``Membership`` if neither exists, or if ``--cluster`` is missing and --endpoint names a cluster
+    other than the repository's.
     """
     found: Membership = ctx.meta.get(_META, Membership())
     if ctx.get_parameter_source("cluster") is ParameterSource.COMMANDLINE:
         return found
     are_typed = ctx.get_parameter_source("endpoints") is ParameterSource.COMMANDLINE
     return (
-        Membership() if are_typed and not _share_endpoint(ctx.params.get("endpoints", ()), found.endpoints) else found
+        Membership()
+        if are_typed and not _have_common_endpoint(ctx.params.get("endpoints", ()), found.endpoints)
+        else found
     )
 
 
 def find_default_key_file(ctx: click.Context) -> Path | None:
-    """Return the key file of the selected cluster, or that of `swoosh dev` if all given endpoints are its own."""
+    """Return the key file to use if --key is not given, or None if there is no such file.
+
+    This is the key of the selected cluster, or the key of `swoosh dev` if all given endpoints belong to `swoosh dev`.
+    """
     found = get_selected_cluster(ctx)
     dev: Membership | None = ctx.meta.get(_DEV)
     if dev and not found.endpoints:
@@ -64,13 +72,16 @@ def find_default_key_file(ctx: click.Context) -> Path | None:
     return Path(found.key) if found.key else None
 
 
-def _share_endpoint(some: Iterable[str], others: Iterable[str]) -> bool:
+def _have_common_endpoint(some: Iterable[str], others: Iterable[str]) -> bool:
     """Return whether two lists of endpoints have a node in common, and so name the same cluster."""
     return bool({*map(_normalize_endpoint, some)} & {*map(_normalize_endpoint, others)})
 
 
 def _normalize_endpoint(url: str) -> str:
-    """Return the same text for all spellings of an endpoint, and for both names of this machine."""
+    """Return a canonical form of the endpoint ``url``, for comparisons.
+
+    It has a scheme, no trailing slash, and 127.0.0.1 in place of localhost.
+    """
     return (url if "://" in url else f"http://{url}").rstrip("/").replace("://localhost:", "://127.0.0.1:")
 
 
@@ -105,8 +116,8 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
 
 
 def _find_implicit_cluster() -> Membership:
-    """Find the cluster to use without ``--cluster``. If the result is empty, SWOOSH_ENDPOINTS or the default
-    applies.
+    """Return the cluster to use if ``--cluster`` is not given: the cluster of the agent's workspace, or of the
+    current repository. An empty ``Membership`` means that SWOOSH_ENDPOINTS or the default endpoint applies.
     """
     own, has_variable = _read_workspace_membership(), bool(_read_endpoints_variable())
     if own is None:
@@ -127,12 +138,18 @@ def _read_endpoints_variable() -> str:
 
 
 def _matches_workspace_cluster(found: Membership, own: Membership) -> bool:
-    """Return whether ``found`` names the workspace's cluster and project. A named cluster may leave out the project."""
-    return _share_endpoint(found.endpoints, own.endpoints) and found.project in ("", own.project)
+    """Return whether ``found`` names the same cluster and project as the workspace's settings ``own``.
+
+    If ``found`` names no project, only the cluster must match.
+    """
+    return _have_common_endpoint(found.endpoints, own.endpoints) and found.project in ("", own.project)
 
 
 def find_own_workspace() -> Home | None:
-    """Return the workspace that SWOOSH_FOLDER names, if there is one."""
+    """Return the agent's workspace for which this command was started, as named by the variable SWOOSH_FOLDER.
+
+    Return None if that variable names no workspace.
+    """
     named = os.environ.get("SWOOSH_FOLDER", "")
     home = Home(Path(named), Path(named) / ".git" / "swoosh")
     return home if named and home.is_workspace else None
@@ -146,7 +163,10 @@ def _read_workspace_membership() -> Membership | None:
 
 
 def _read_repository_membership() -> Membership:
-    """Read the cluster of the git repository that contains the current folder, if `swoosh up` has set one up for it."""
+    """Return the cluster settings that `swoosh up` has stored for the git repository that contains the current folder.
+
+    Return an empty ``Membership`` if there are no such settings.
+    """
     try:
         return asyncio.run(find_home(Path.cwd())).membership()
     except (GitError, OSError, ValueError):

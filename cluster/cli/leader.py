@@ -1,6 +1,7 @@
 """Implements ``swoosh leader``, which moves leadership away from a machine that is slow or about to be taken down.
 
-A node that is stopped with SIGTERM hands over by itself. This command is for a node that keeps running.
+A leader that is stopped with SIGTERM transfers its leadership by itself. This command is for a leader that keeps
+running.
 """
 
 from __future__ import annotations
@@ -59,7 +60,10 @@ async def _transfer_leadership(connection: CommandConnection, key: Key, successo
 
 
 async def find_leader(connection: CommandConnection) -> tuple[str, str]:
-    """Return the leader of the newest known term and its endpoint, which must be one of the command's endpoints."""
+    """Return the name and the endpoint of the leader of the newest known term.
+
+    End the command if no leader is known, or if the leader's address is not among the command's endpoints.
+    """
     found = {endpoint: await survey_endpoints([endpoint], connection.timeout) for endpoint in connection.endpoints}
     reports = {endpoint: report for endpoint, one in found.items() for report in one.reports.values()}
     newest = max(reports.values(), key=lambda report: int(report["consensus"]["term"]), default=None)

@@ -12,7 +12,7 @@ from cluster.cli.identity import fetch_identity_entries
 from cluster.cli.init import sign_development_license
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import key_option
-from cluster.providers.license import ROLES
+from cluster.providers.license import LICENSE_SIGNER_ROLES
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical
 from swoosh.client import ClientError, Key
@@ -57,8 +57,10 @@ def new(path: Path, cluster_id: str, days: int, key: Key, endpoints: tuple[str, 
 
 
 async def _check_license_signer(connection: CommandConnection, cluster_id: str, signer: str) -> str:
-    """End the command if the cluster accepts no license from this signer. Return a caveat if that could not be
-    checked.
+    """End the command if the cluster would not accept a license that is signed by the key ``signer``.
+
+    Return an empty string if the cluster accepts that key. If the cluster could not be asked, return a caveat to append
+    to the command's message.
     """
     unless = f", if cluster {cluster_id} accepts licenses by this key"
     try:
@@ -72,7 +74,7 @@ async def _check_license_signer(connection: CommandConnection, cluster_id: str, 
     fitting = {
         principal: each["Name"]
         for principal, each in known.items()
-        if not each["Revoked"] and not ROLES.isdisjoint(each["Roles"])
+        if not each["Revoked"] and not LICENSE_SIGNER_ROLES.isdisjoint(each["Roles"])
     }
     if signer not in fitting:
         who = known[signer]["Name"] if signer in known else signer

@@ -1,4 +1,7 @@
-"""Finds the summary of a command without importing its module. Importing all of them for `--help` takes a second."""
+"""Reads a command's help text from its source code, without importing its module.
+
+Importing the modules of all commands for `--help` would take a second.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,9 @@ from pathlib import Path
 
 
 def read_function_docstring(module: str, function: str) -> str | None:
-    """Read the docstring of a module's top-level function from its source. Return None if the source shows none."""
+    """Return the docstring of the top-level ``function`` in ``module``, by parsing the module's source without
+    importing it. Return None if the source has no such docstring.
+    """
     return _parse_function_docstrings(module).get(function)
 
 

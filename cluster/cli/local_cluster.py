@@ -1,7 +1,8 @@
-"""Implements the server side of `swoosh up`, ``cluster.agents.local.server.ServerOperations``, with the code of
-`swoosh init`.
+"""Creates the local cluster of `swoosh up` with the code of `swoosh init`, by implementing
+``cluster.agents.local.server.ServerOperations``.
 
-As a program, it runs the nodes for commands after `swoosh stop`. See ``cluster.cli.own_nodes``.
+Run as a program, this module starts the repository's nodes temporarily, for commands that are used while `swoosh up` is
+stopped. See ``cluster.cli.own_nodes``.
 """
 
 from __future__ import annotations
@@ -23,13 +24,16 @@ from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board
 
 PEOPLE = {"person": ("admin", "operator", "policy", "proposer:*"), "provider": ("provider:*",)}
-"""Gives the roles of the keys that `swoosh up` creates for a cluster: the user's, and the one that signs its
-license.
+"""Maps the name of each key that `swoosh up` creates for a cluster to its roles.
+
+``person`` is the user's key, and ``provider`` is the key that signs the cluster's license.
 """
 
 
 class LocalServer:
-    """Implements the protocol ``Server`` for a cluster on this machine."""
+    """Implements the protocol ``ServerOperations``, with which `swoosh up` creates and maintains a cluster on this
+    machine.
+    """
 
     def ports(self, base_port: int, nodes: int) -> list[int]:
         return [port for pair in Plan(nodes, base_port=base_port).addresses().values() for _, port in pair]
@@ -61,7 +65,10 @@ class LocalServer:
 
 
 def main(top: str, folder: str, lock: str) -> None:
-    """Run the temporary nodes. An error goes to standard error, from which the command reads it."""
+    """Run a repository's nodes temporarily, for commands that are used while `swoosh up` is stopped.
+
+    Print any error to standard error, where the command that started this process reads it.
+    """
     home = Home(Path(top), Path(folder))
     try:
         asyncio.run(run_until_stop_signal(serve_commands(home, int(lock), LocalServer(), SystemClock())))

@@ -83,9 +83,10 @@ class _LogPrinter:
         self._has_warned = self.has_gap = False
 
     async def print_new_records(self) -> None:
-        """Print the new records.
+        """Print the project's records that have not been printed yet.
 
-        Read the archive wherever the cluster has a gap, since more records may be removed meanwhile.
+        If an archive is given, fill each gap in the cluster's records from the archive. A gap can appear at any point,
+        since the cluster may remove old records while they are being printed.
         """
         client, project = self._board.client, self._board.project
         async for record in client.wal(project, start=self._next, skip_removed=True):
@@ -93,10 +94,10 @@ class _LogPrinter:
                 for each in _read_archived_records(
                     self._archive, await _list_archiving_clusters(client), self._next, record
                 ):
-                    await self._process_record(each)
-            await self._process_record(record)
+                    await self._print_record_if_selected(each)
+            await self._print_record_if_selected(record)
 
-    async def _process_record(self, record: dict[str, Any]) -> None:
+    async def _print_record_if_selected(self, record: dict[str, Any]) -> None:
         if record["seq"] > self._next:
             self.has_gap = True
             hint = f"{self._archive} lacks them." if self._archive else "If they were archived, --archive shows them."
@@ -131,12 +132,18 @@ class _LogPrinter:
 
 
 def _format_timestamp(stamp_us: int) -> str:
-    """Format the exact time of a log entry. Its HLC is earlier, and would refer to the state before the entry."""
+    """Format a log entry's timestamp, given in microseconds, in ISO 8601.
+
+    This exact time is printed so that it can be passed to `swoosh state --at`. The entry's hybrid logical clock (HLC)
+    is earlier, and would select the state before the entry.
+    """
     return (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=stamp_us)).isoformat(timespec="microseconds")
 
 
 async def _list_archiving_clusters(client: Client) -> list[ArchivingCluster]:
-    """List this cluster and those that it was restored from, the oldest first."""
+    """List the clusters that may have written to this cluster's archive, oldest first: the earlier clusters from
+    which it was restored, and then the cluster itself.
+    """
     from cluster.storage.archive import ArchivingCluster
     from swoosh.restore import RESTORED_RECORD_NAME
 
@@ -152,15 +159,16 @@ async def _list_archiving_clusters(client: Client) -> list[ArchivingCluster]:
 def _read_archived_records(
     folder: Path, writers: list[ArchivingCluster], start: int, kept: dict[str, Any]
 ) -> Iterator[dict[str, Any]]:
-    """Yield the archived records from number ``start`` up to the cluster's record ``kept``.
+    """Yield the records in the archive ``folder`` from the sequence number ``start`` up to, but not including,
+    ``kept``, which is the next record that the cluster still has.
 
-    Hold each back until the next one has confirmed its hash.
+    Yield a record only after the following record has confirmed its hash. End the command if a hash does not match.
     """
     from cluster.storage import archive  # with it comes the store, which takes long to load
     from swoosh import wal
 
     with exit_on_storage_error():
-        steps = archive.read_steps(archive.DiskFolder(folder), writers, kept["project"], start)
+        steps = archive.read_archived_steps(archive.DiskArchiveFolder(folder), writers, kept["project"], start)
         stored = (each.step.record for each in takewhile(lambda each: each.seq < kept["seq"], steps))
         hashed = ((msgspec.json.decode(data), wal.compute_record_hash(data)) for data in stored)
         for (record, record_hash), (after, _) in pairwise(chain(hashed, [(kept, "")])):

@@ -1,5 +1,5 @@
 """Implements ``swoosh diff``, which shows a project's changes between two points in the log, and ``swoosh bisect``,
-which finds where two copies begin to differ.
+which finds the log entry at which two copies of a cluster's data begin to differ.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from cluster.integrity.first_difference import (
     RecordDifference,
     RecordFields,
     StateCopy,
-    StoredCopy,
-    compare_copies,
+    StoredStateCopy,
+    compare_state_copies,
 )
 from cluster.storage.store import Store
 from swoosh import limits
@@ -69,7 +69,9 @@ async def _fetch_changes(client: Client, project: str, since: str, to: str | Non
 
 
 def _iter_changed_fields(steps: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
-    """Yield a row for each field whose final value differs from its first, with both values."""
+    """Yield a table row for each state field whose value after the last of ``steps`` differs from its value before
+    the first. The row has both values, and the last transition that changed the field.
+    """
     before, last = dict[str, Any](), dict[str, tuple[Any, dict[str, Any]]]()
     for step in steps:
         for change in step["changes"]:
@@ -112,7 +114,7 @@ def bisect(one: str, other: str, token: str | None, output: str) -> None:
 
 async def _open_and_compare_copies(one: str, other: str, token: str | None) -> CopyComparison:
     async with AsyncExitStack() as stack:
-        return await compare_copies(
+        return await compare_state_copies(
             await _open_state_copy(stack, one, token), await _open_state_copy(stack, other, token)
         )
 
@@ -123,7 +125,7 @@ async def _open_state_copy(stack: AsyncExitStack, place: str, token: str | None)
         return _RunningNodeCopy(await stack.enter_async_context(Client(parse_endpoint(place), token=token)))
     if not exists:
         raise click.BadParameter(f"{place} is no URL, and there is no such file or directory")
-    return StoredCopy(Store(open_store_at(stack, Path(place))))
+    return StoredStateCopy(Store(open_store_at(stack, Path(place))))
 
 
 class _RunningNodeCopy:

@@ -14,11 +14,11 @@ import click
 
 from cluster.cli.agent import label_option
 from cluster.cli.errors import run_async_command
-from cluster.cli.forge_options import use_known_forge
+from cluster.cli.forge_options import connect_to_known_forge
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import run_until_stop_signal
-from swoosh.regions.board.fields import check_ids
+from swoosh.regions.board.fields import check_task_ids
 
 if TYPE_CHECKING:
     from cluster.agents.mcp.install import InstallFileChange
@@ -52,7 +52,7 @@ def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | No
     if other_users and not listen:
         raise click.UsageError("--allow-other-users needs --listen, such as --listen 127.0.0.1:8200")
     try:
-        check_ids("--name", name)
+        check_task_ids("--name", name)
         run_async_command(
             run_until_stop_signal(
                 _run_http_server(listen, labels, other_users=other_users) if listen else _run_stdio_server(name, labels)
@@ -66,12 +66,12 @@ def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | No
         exit_with_error(str(error))
 
 
-async def _use_repository_forge() -> None:
+async def _connect_to_repository_forge() -> None:
     from cluster.agents.git.command import GitError
     from cluster.agents.home import find_home
 
     with suppress(GitError):  # outside a repository, the tools say what is wrong
-        await use_known_forge(await find_home(Path.cwd()))
+        await connect_to_known_forge(await find_home(Path.cwd()))
 
 
 async def _run_stdio_server(name: str, labels: tuple[str, ...]) -> None:
@@ -82,7 +82,7 @@ async def _run_stdio_server(name: str, labels: tuple[str, ...]) -> None:
             "this command is meant to be started by a coding agent, and waits for it on standard input; "
             "`swoosh mcp install` configures yours"
         )
-    await _use_repository_forge()
+    await _connect_to_repository_forge()
     await serve_over_stdio(Path.cwd(), name, SystemClock(), labels)
 
 
@@ -92,7 +92,7 @@ async def _run_http_server(listen: str, labels: tuple[str, ...], *, other_users:
     host, _, port = listen.rpartition(":")
     if host not in LOOPBACK_HOSTS or not port.isdecimal():
         raise ValueError(f"--listen {listen}: expected 127.0.0.1:PORT, because this server asks callers for no token")
-    await _use_repository_forge()
+    await _connect_to_repository_forge()
     with socket.create_server((host, int(port))) as listener:
         print_message(
             f"agents connect to http://{host}:{listener.getsockname()[1]}/mcp/NAME, each with a name of its own"
@@ -111,7 +111,7 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
     """
     from cluster.agents.git.command import GitError
     from cluster.agents.home import find_home
-    from cluster.agents.mcp.install import MCP_CLIENTS_BY_NAME, plan_file_changes
+    from cluster.agents.mcp.install import MCP_CLIENTS_BY_NAME, plan_mcp_install_changes
 
     if unknown := [name for name in agents if name not in MCP_CLIENTS_BY_NAME]:
         raise click.BadParameter(f"{unknown[0]}: expected {', '.join(MCP_CLIENTS_BY_NAME)}")
@@ -123,7 +123,7 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
     program = "swoosh" if shutil.which("swoosh") else str(Path(sys.argv[0]).absolute())
     try:
         top = run_async_command(find_home(Path.cwd())).top
-        found = {change.path: change for name in names for change in plan_file_changes(top, name, program)}
+        found = {change.path: change for name in names for change in plan_mcp_install_changes(top, name, program)}
         for change in found.values():
             _offer_file_change(change, yes=yes)
     except (GitError, OSError, ValueError) as error:
@@ -133,7 +133,9 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
 
 
 def _offer_file_change(change: InstallFileChange, *, yes: bool) -> None:
-    """Show the text to add to a file, and write it if the user agrees."""
+    """Show the text that `swoosh mcp install` would add to a coding agent's configuration file, and write the file
+    if the user agrees or ``yes`` is set.
+    """
     from cluster.cli.keys import replace_file_keeping_owner
 
     by_hand = "" if change.text is not None else " This file can only be changed by hand."

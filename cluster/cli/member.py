@@ -80,7 +80,9 @@ def replace(connection: CommandConnection, node: str, yes: bool) -> StepToSign:
 
 
 async def _find_waiting_stores(connection: CommandConnection) -> dict[str, set[str]]:
-    """Map each node to the incarnations of its stores that await approval, according to the nodes that respond."""
+    """Map each node to the ids (incarnations) of its new stores that wait for an admin to accept them into the
+    cluster, according to the nodes that respond.
+    """
     found: dict[str, set[str]] = {}
     for answered in (await survey_cluster(connection)).reports.values():
         for peer in answered["consensus"]["peers"]:

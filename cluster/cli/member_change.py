@@ -1,7 +1,8 @@
-"""Implements ``swoosh member change``, which guides an operator through a change of members (docs/members.md).
+"""Implements ``swoosh member change``, which guides an operator through a change of the cluster's members
+(docs/members.md).
 
-The command keeps no state of its own. It reads the progress from the cluster, and the nodes that it has created from
-the cluster's directory. So it can be run again after any interruption.
+The command keeps no state of its own. It reads the change's progress from the cluster, and finds the nodes that it has
+already created in the cluster's directory. So the command can be run again after any interruption.
 """
 
 from __future__ import annotations
@@ -46,7 +47,9 @@ ACCESS, SETTINGS = "access", "settings"
 """Names for --allow-difference: callers cannot use a new node, and its settings cannot be compared."""
 
 RequestedMembers = Mapping[str, Address | None]
-"""Maps each of the next members to the address that the user gave for it, if any."""
+"""Maps the name of each node that the user wants as a member after the change to the address that the user gave for
+that node, or to None.
+"""
 
 
 @click.command(
@@ -156,9 +159,10 @@ async def _propose_or_exit(client: Client, transition: str, inputs: dict[str, An
 class MemberChangeGuide:
     """Carries out one run of ``swoosh member change``.
 
-    ``wait`` is in seconds, and ``allowed`` has the names from --allow-difference. ``endpoints`` are the addresses at
-    which the operator knows the cluster. ``reported_secrets`` collects the secrets that the running members have, since
-    the copies of their configurations here may be outdated.
+    ``wait`` is the time in seconds to wait for the new members. ``allowed`` has the names from --allow-difference.
+    ``endpoints`` are the addresses at which the operator reaches the cluster. ``reported_secrets`` collects the names
+    of the secrets that the running members report, since the local copies of the members' configurations may be
+    outdated.
     """
 
     files: ClusterDirectory
@@ -169,7 +173,11 @@ class MemberChangeGuide:
     reported_secrets: set[str] = field(default_factory=set)
 
     async def check_and_fetch_members(self, client: Client) -> MembersRegion:
-        """Return the current members, after checking that this is the right cluster and that it can change them."""
+        """Return the cluster's current members.
+
+        End the command if the responding cluster is not the one in the cluster directory, or if its statechart is too
+        old to change members.
+        """
         health = await client.health()
         if health["cluster_id"] != self.files.cluster_id:
             exit_with_error(
@@ -189,7 +197,10 @@ class MemberChangeGuide:
         return members
 
     async def cancel(self, client: Client) -> MembersRegion:
-        """Cancel the change in progress."""
+        """Cancel the change of members that is in progress, and return the cluster's members.
+
+        End the command if the change is already sealed.
+        """
         members = await _fetch_members(client)
         if not members.change:
             print_message("No change of members is in progress.")
@@ -204,21 +215,21 @@ class MemberChangeGuide:
         return members
 
     async def complete_change(self, client: Client) -> MembersRegion:
-        """Carry out the remaining steps of the change."""
+        """Carry out the remaining steps of the change of members, and return the cluster's members after the change."""
         members = await _fetch_members(client)
-        self._check_request(members)
+        self._validate_requested_members(members)
         if not members.change and members.nodes.keys() != self.wanted.keys():
             await self._begin_change(client, members)
             members = await _fetch_members(client)
         if members.change:
             self._print_start_instructions(members.change)
-            members = await self._follow_change(client, members.change)
+            members = await self._wait_for_change_to_end(client, members.change)
         if members.nodes.keys() != self.wanted.keys():
             exit_with_error(f"somebody has cancelled the change; the members are {', '.join(sorted(members.nodes))}")
         self._conclude_change(members)
         return members
 
-    def _check_request(self, members: MembersRegion) -> None:
+    def _validate_requested_members(self, members: MembersRegion) -> None:
         pending = members.change
         if pending and set(pending.members) != self.wanted.keys():
             finish = f"{self._base_command} {' '.join(pending.members)}"
@@ -240,11 +251,11 @@ class MemberChangeGuide:
     async def _begin_change(self, client: Client, members: MembersRegion) -> None:
         files = self.files
         new = {name: http for name, http in self.wanted.items() if http and name not in members.nodes}
-        self._check_addresses(new, members)
+        self._validate_new_addresses(new, members)
         addresses = self._get_member_addresses(members) | {
             name: derive_peer_address(http) for name, http in new.items()
         }
-        keys = {name: Key.generate() for name in new if not files.has_node(name)}
+        keys = {name: Key.generate() for name in new if not files.has_node_directory(name)}
         adding = {
             name: {
                 "host": addresses[name][0],
@@ -257,7 +268,7 @@ class MemberChangeGuide:
         await _propose_or_exit(client, BEGUN, inputs, dry_run=True)
         for name, http in new.items():
             if name in keys:
-                files.make_node(name, http, keys[name], like=like, members=addresses)
+                files.create_node_directory(name, http, keys[name], like=like, members=addresses)
                 print_message(f"Made {files.path / name}, with the settings and shared secrets of {like}.")
             else:
                 files.write_members_section(name, addresses)
@@ -267,7 +278,7 @@ class MemberChangeGuide:
             )
         await _propose_or_exit(client, BEGUN, inputs)
 
-    def _check_addresses(self, new: Mapping[str, Address], members: MembersRegion) -> None:
+    def _validate_new_addresses(self, new: Mapping[str, Address], members: MembersRegion) -> None:
         present = self._get_member_addresses(members)
         if any(port == 0 for _, port in present.values()):
             exit_with_error("this node has no fixed port for other nodes; see docs/members.md#grow-a-single-node")
@@ -276,7 +287,7 @@ class MemberChangeGuide:
         for name, http in new.items():
             for address in (http, derive_peer_address(http)):
                 user = users.setdefault(format_address(address), name)
-                if user == name and not self.files.has_node(name) and is_port_in_use(address):
+                if user == name and not self.files.has_node_directory(name) and is_port_in_use(address):
                     user = "another program"
                 if user != name:
                     exit_with_error(
@@ -289,8 +300,11 @@ class MemberChangeGuide:
             for name in sorted(pending.adding):
                 print_message(f"  swoosh serve --config {quote(str(self.files.get_config_path(name)))}")
 
-    async def _follow_change(self, client: Client, pending: MemberChange) -> MembersRegion:
-        """Seal the change as soon as the next members are ready. Return the members once the change has ended."""
+    async def _wait_for_change_to_end(self, client: Client, pending: MemberChange) -> MembersRegion:
+        """Wait for the ``pending`` change of members to end, and return the cluster's members after it.
+
+        Seal the change, which makes it irreversible, as soon as all future members are ready.
+        """
         clock, reported = SystemClock(), [""]
         deadline, report_at = clock.monotonic() + self.wait, clock.monotonic() + REPORT_SECONDS
         try:
@@ -320,7 +334,10 @@ class MemberChangeGuide:
     async def _try_seal_change(
         self, client: Client, members: MembersRegion, pending: MemberChange
     ) -> tuple[MemberChange, list[str]]:
-        """Try to seal the change. Return its new state, and the obstacles that remain."""
+        """Try to seal the ``pending`` change of members, which makes it irreversible.
+
+        Return the updated change, and a message for each obstacle that still prevents sealing.
+        """
         health = await client.health()
         progress = health.get("member_change")
         if progress is None:
@@ -336,7 +353,7 @@ class MemberChangeGuide:
             return pending, [
                 f"{node} has not compared its settings with the members' yet; {advice}" for node in unknown
             ]
-        await self._stop_at_differences(
+        await self._exit_if_new_nodes_differ(
             members, pending, differences, has_tls=bool(health.get("caller_certificate_until"))
         )
         inputs = {"begun_at": pending.begun_at, "ready": progress["ready"]}
@@ -350,10 +367,12 @@ class MemberChangeGuide:
             exit_with_error(f"{'; '.join(outcome.reasons)}. Name an admin's key with --key")
         return pending, list(outcome.reasons)
 
-    async def _stop_at_differences(
+    async def _exit_if_new_nodes_differ(
         self, members: MembersRegion, pending: MemberChange, settings: Mapping[str, list[str] | None], *, has_tls: bool
     ) -> None:
-        """End the command if a new node would not serve the callers of the present members, unless that is allowed."""
+        """End the command if a new node has other settings than the current members, or if callers cannot reach or
+        trust a new node. Ignore the differences that the user has allowed with --allow-difference.
+        """
         found = [
             (name, f"{node} differs from the present members in {name}. Correct its swoosh.toml, and restart it.")
             for node, names in settings.items()
@@ -392,9 +411,12 @@ class MemberChangeGuide:
         )
 
     def _print_secrets_to_rotate(self, nodes: Iterable[str]) -> None:
-        """Name the secrets in the configurations of these nodes, and those that the members have reported."""
+        """Print the shared secrets that the operator should change because ``nodes`` knew them.
+
+        List the secrets in those nodes' configurations, and the secrets that the running members have reported.
+        """
         configured = {
-            key for node in nodes if self.files.has_node(node) for key in self.files.list_shared_secrets(node)
+            key for node in nodes if self.files.has_node_directory(node) for key in self.files.list_shared_secrets(node)
         }
         if secrets := sorted(configured | self.reported_secrets):
             print_message(f"They knew these shared secrets, which you should change: {', '.join(secrets)}.")
@@ -409,7 +431,10 @@ class MemberChangeGuide:
         return f"the change is not complete. To go on, {RERUN_ADVICE}. To go back, run `{self._cancel_command}`"
 
     def _choose_template_member(self, members: MembersRegion) -> str:
-        """Choose the member whose configuration serves as the template, preferring one that stays."""
+        """Choose the existing member whose configuration is the template for new nodes.
+
+        Prefer a member that stays in the cluster after the change.
+        """
         return self.files.find_first_local_member(
             sorted(members.nodes, key=lambda name: (name not in self.wanted, name))
         )

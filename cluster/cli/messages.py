@@ -1,7 +1,7 @@
-"""Prints a command's messages and errors. They go to standard error, so that its result can be piped.
+"""Prints a command's messages and errors. They go to standard error, so that the command's result can be piped.
 
-rich turns colours off if the output is not a terminal or NO_COLOR is set. It is imported with the first message, since
-a command that has none should not wait for it.
+The library rich turns colours off if the output is not a terminal or NO_COLOR is set. rich is imported only when the
+first message is printed, so that a command without messages does not wait for the import.
 """
 
 from __future__ import annotations
@@ -46,14 +46,19 @@ def exit_with_error(text: str, code: int = 1) -> NoReturn:
 
 
 def exit_if_nothing_to_check(found: Sized, what: str, code: int = 1) -> None:
-    """End the command with an error if there is nothing to check, since such a check would prove nothing."""
+    """End the command with the error message ``what`` if the collection ``found`` is empty, since checking no items
+    would prove nothing.
+    """
     if not found:
         exit_with_error(f"nothing was checked: {what}", code)
 
 
 @contextmanager
 def show_transfer_progress(what: str, size: int | None) -> Iterator[Callable[[int], None]]:
-    """Show a progress bar for a long transfer on a terminal. Call the yielded function with the number of new bytes."""
+    """Show a progress bar for a long transfer of ``size`` bytes on a terminal.
+
+    Yield a function that advances the bar by a given number of bytes.
+    """
     from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn
 
     columns = (TextColumn("{task.description}"), BarColumn(), DownloadColumn(), TransferSpeedColumn())

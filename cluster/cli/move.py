@@ -44,7 +44,7 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
     places = parse_node_addresses(at)
 
     def make_cluster(nodes: Sequence[Path]) -> moving.NewCluster:
-        plan, source = Plan(len(places), at=places, private=True), partial(restore.load_from_stores, nodes)
+        plan, source = Plan(len(places), at=places, private=True), partial(restore.load_from_most_advanced_store, nodes)
         made = create(directory, plan, SystemClock(), SystemEntropy(), source)
         endpoints = tuple(node["http"] for node in made["nodes"])
         if (key := PinnedKey(home)).key_file.exists():
@@ -72,7 +72,10 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
 
 
 def _install_pinned_tls_key(config: Path, certificate: bytes, key: bytes) -> None:
-    """Give a new node the key that the members have pinned."""
+    """Install the TLS ``key`` and ``certificate`` in the new node whose configuration file is ``config``.
+
+    The machines that have joined the project have pinned this key, so they will trust the new node.
+    """
     home, sealed_key = config.parent, KEY + secret_files.AGE_FILE_SUFFIX
     replace_file_keeping_owner(home / CERTIFICATE, certificate, mode=0o644)
     replace_file_keeping_owner(

@@ -1,4 +1,7 @@
-"""Asks the nodes that a command has started whether they serve. `swoosh dev` and `swoosh chaos` wait for that."""
+"""Polls the nodes that a command has started, to find out whether they serve requests.
+
+`swoosh dev` and `swoosh chaos` use this to wait until their cluster is ready.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +12,17 @@ from cluster.cli.inspect import ClusterSurvey, survey_endpoints
 from swoosh.proposal import DEFAULT_PROJECT
 
 SURVEY_INTERVAL_SECONDS = 0.2
-"""A command pauses this long between two surveys."""
+"""Is the pause between two polls of the nodes' health while a command waits for its cluster."""
 SURVEY_TIMEOUT_SECONDS = 2.0
 
 
 async def survey_nodes_of_cluster(
     cluster_id: str, endpoints: Sequence[str], within: float = SURVEY_TIMEOUT_SECONDS, project: str = DEFAULT_PROJECT
 ) -> ClusterSurvey:
-    """Survey the nodes of one cluster.
+    """Request the health reports of the nodes at ``endpoints``, and keep only the reports from the cluster
+    ``cluster_id``.
 
-    Leave out nodes of other clusters, which may have taken the port of a node that is down.
+    A node of another cluster may have taken the port of a node that is down.
     """
     found = await survey_endpoints(endpoints, within, project)
     ours = {node: report for node, report in found.reports.items() if report["cluster_id"] == cluster_id}
@@ -26,7 +30,9 @@ async def survey_nodes_of_cluster(
 
 
 def find_common_leader(found: ClusterSurvey, nodes: Collection[str]) -> str | None:
-    """Return the leader if all of these nodes serve, and all follow the same one among them."""
+    """Return the leader's name if all of ``nodes`` serve requests and follow the same leader, which is itself among
+    ``nodes``. Otherwise return None.
+    """
     serving = [report for node in nodes if (report := found.reports.get(node)) and not report["missing"]]
     leaders = {report["consensus"]["leader"] for report in serving}
     leader: str | None = leaders.pop() if len(serving) == len(nodes) and len(leaders) == 1 else None

@@ -1,5 +1,6 @@
-"""Implements ``swoosh open``, which opens the page of a running `swoosh up` or `swoosh dev`, or serves one for an
-operator.
+"""Implements ``swoosh open``, which opens the web page of a running `swoosh up` or `swoosh dev`.
+
+For any other cluster, the command itself serves a page for the operator.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from cluster.agents.page.address import (
     load_or_create_token,
     read_stored_port,
 )
-from cluster.cli.board import find_current_home, require_user_home
+from cluster.cli.board import find_current_home, require_user_repository
 from cluster.cli.completion import complete_task_id
 from cluster.cli.connection import CommandConnection, endpoint_option, token_option
 from cluster.cli.errors import run_async_command
@@ -41,7 +42,9 @@ CLUSTER_TIMEOUT_SECONDS = 6.0
 
 
 class _PageLink(NamedTuple):
-    """Holds a page's URL, and a function that opens it in a browser and returns whether it found one."""
+    """Holds the ``url`` of SWOOSH's web page, and the function ``show``, which opens a URL in a browser and returns
+    whether a browser was found.
+    """
 
     url: str
     show: Callable[[str], bool]
@@ -122,7 +125,7 @@ async def _serve_operator_page(
 
 
 def _find_dev_page(task: str | None) -> _PageLink | None:
-    """Return the page of a running node of `swoosh dev`, or None if that command is not running."""
+    """Return the link to the web page of a running node of `swoosh dev`, or None if `swoosh dev` is not running."""
     dev = dev_record.find_running_dev_cluster()
     if dev is None:
         return None
@@ -132,7 +135,7 @@ def _find_dev_page(task: str | None) -> _PageLink | None:
 
 
 def _find_repository_page(project: str | None, task: str | None) -> _PageLink:
-    home = require_user_home("open")
+    home = require_user_repository("open")
     if not home.is_up:
         exit_with_error(
             f"`swoosh up` is not running for {home.top}, and it serves the page; start it, or `swoosh up --detach`"
@@ -150,5 +153,9 @@ def _find_repository_page(project: str | None, task: str | None) -> _PageLink:
 
 
 def _build_page_route(project: str, task: str | None) -> str:
-    """Return the page's route to a task, or else to the project's statechart, which shows its council's tasks."""
+    """Return the web page's route to the view of ``task``.
+
+    If ``task`` is None, return the route to the project's statechart view, which shows the tasks of the project's
+    council.
+    """
     return f"/{quote(project, safe='')}/" + (f"tasks/{quote(task, safe='')}" if task else "statechart")

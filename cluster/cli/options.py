@@ -49,7 +49,10 @@ def read_json_object(text: str, what: str) -> dict[str, Any]:
 
 
 def add_unsupported_command(group: click.Group, name: str, about: str, instead: str) -> None:
-    """Give a group a command that only says what to do instead."""
+    """Add a placeholder command ``name`` with the help text ``about`` to ``group``.
+
+    The command only fails with the message ``instead``, which tells the user what to do.
+    """
 
     @group.command(name, help=about, context_settings={"ignore_unknown_options": True})
     @click.argument("arguments", nargs=-1)

@@ -1,6 +1,7 @@
-"""Implements ``swoosh outbox``, which shows why records wait for delivery or are blocked, and lets an admin intervene.
+"""Implements ``swoosh outbox``, which shows why records wait for delivery to outside systems or are blocked, and lets
+an admin intervene.
 
-Only the leader delivers, so one of the endpoints must be the leader's own address.
+Only the leader delivers records, so one of the command's endpoints must be the leader's own address.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Prints a command's result on standard output, as a table or as JSON.
 
-rich is imported only for a table.
+The library rich is imported only when a table is printed.
 """
 
 from __future__ import annotations
@@ -30,10 +30,11 @@ def print_json(document: Any) -> None:
 
 
 def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]], *, title: str | None = None) -> None:
-    """Print a table. If the output is not a terminal, its width is not limited.
+    """Print a table. If the output is not a terminal, the table's width is not limited.
 
-    The first column has what one types into the next command, so it is never cut. If it would leave less than half of
-    the width to the others, each row gets more lines of the terminal.
+    The first column is never truncated, because it holds the ids that users type into other commands. If that column
+    would take more than half of the terminal's width, the table is made wider, so that each row wraps over several
+    lines.
     """
     from rich.cells import cell_len
     from rich.console import Console
@@ -52,8 +53,9 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]], *, title:
 def print_result(
     output: str, document: Any, columns: Sequence[str], rows: Iterable[Sequence[Any]], last: str = ""
 ) -> None:
-    """Print a command's result as --output says: the document as JSON, or else the rows as a table with a final
-    line.
+    """Print a command's result in the format ``output``.
+
+    For "json", print ``document``. Otherwise print ``rows`` as a table, followed by the line ``last``.
     """
     if output == "json":
         print_json(document)

@@ -1,6 +1,7 @@
 """Lets a command use the board of a repository whose `swoosh up` is stopped.
 
-It starts and shares the process that ``cluster.agents.local.temporary_nodes`` describes.
+The command starts a process that runs the repository's nodes temporarily, and shares that process with other commands.
+``cluster.agents.local.temporary_nodes`` describes the process.
 """
 
 from __future__ import annotations
@@ -21,8 +22,10 @@ LOCK_POLL_SECONDS = 0.05
 
 
 class NodesOnDemand:
-    """Starts the repository's own nodes for one command, which knows them as ``endpoints``. The command must close
-    it.
+    """Starts the repository's own nodes temporarily when a command needs them and `swoosh up` is stopped.
+
+    ``endpoints`` are the nodes' usual addresses, which the command uses. The command must call ``close`` when it is
+    done.
     """
 
     def __init__(self, home: Home, endpoints: Sequence[str]) -> None:
@@ -31,14 +34,15 @@ class NodesOnDemand:
         self._process: BlockingProcess | None = None
 
     @property
-    def are_in_use(self) -> bool:
+    def are_temporary_nodes_in_use(self) -> bool:
         """Return whether the command uses temporary nodes."""
         return self._lock is not None
 
     def start(self) -> Sequence[str]:
-        """Keep temporary nodes running until ``close``, unless `swoosh up` runs.
+        """Start the repository's nodes on temporary ports if necessary, and keep them running until ``close`` is
+        called. Do nothing if `swoosh up` is running.
 
-        Return their endpoints, once those are known.
+        Return the temporary endpoints, or an empty sequence if they are not known yet or `swoosh up` is running.
 
         Raises:
             ClientError: The nodes have failed.
@@ -51,7 +55,7 @@ class NodesOnDemand:
             ended, self._process = self._process, None
             if (why := ended.communicate()[1].decode(errors="replace").strip()) and ended.returncode:
                 raise ClientError(f"the board of {self.home.top} cannot be opened: {why}")
-        if not self._process and (lock := try_lock(self.home.temporary_lock)) is not None:
+        if not self._process and (lock := try_lock(self.home.temporary_nodes_lock)) is not None:
             try:
                 os.ftruncate(lock, 0)
                 self._process = ChildProcess(
@@ -65,15 +69,16 @@ class NodesOnDemand:
         return read_temporary_endpoints(self.home)
 
     def close(self) -> None:
-        """Release the nodes.
+        """Stop using the temporary nodes.
 
-        The last command waits until they have exited, so that the folder can then be copied or moved.
+        If no other command uses them, wait until they have exited, so that the repository's folder can then be copied
+        or moved.
         """
         if self._lock is None:
             return
         os.close(self._lock)
         self._lock = None
-        while is_locked(self.home.temporary_lock):
+        while is_locked(self.home.temporary_nodes_lock):
             if has_shared_lock(commands_lock_path(self.home)):
                 return
             sleep_blocking(LOCK_POLL_SECONDS)
@@ -83,10 +88,10 @@ class NodesOnDemand:
 
 
 class NodeStartingTransport(OwnNodesTransport):
-    """Starts the nodes if they are stopped.
+    """Sends a command's requests to the repository's own nodes, and starts those nodes temporarily if they are stopped.
 
-    It starts none once it has reached those of `swoosh up`, because a command that follows the log must not undo
-    `swoosh stop`.
+    Once the transport has reached the nodes of a running `swoosh up`, it never starts nodes. Otherwise a long-running
+    command such as `swoosh log --follow` would undo `swoosh stop`.
     """
 
     def __init__(self, nodes: NodesOnDemand, token: str | None, *, may_start: bool) -> None:

@@ -17,9 +17,9 @@ _COMMAND_NOT_FOUND_EXIT_CODE = 127
 
 
 def should_colour_diff() -> bool:
-    """Return whether to colour a diff.
+    """Return whether a diff should be printed in colour.
 
-    That is so on a terminal, unless ``NO_COLOR`` or git's ``color.diff`` turns it off.
+    Colour is used on a terminal, unless ``NO_COLOR`` or git's ``color.diff`` turns it off.
     """
     is_wanted = sys.stdout.isatty() and not inherited_environment().get("NO_COLOR")
     return is_wanted and _read_git_output("config", "--get-colorbool", "color.diff", "true") == "true"
@@ -39,10 +39,10 @@ def print_paged(text: str) -> None:
 
 
 def edit_in_git_editor(text: str, name: str = "review.txt") -> str:
-    """Let the user edit the text in git's editor, in a file of this name. Return the edited text.
+    """Let the user edit ``text`` in git's editor, in a temporary file called ``name``. Return the edited text.
 
     Raises:
-        OSError: There is no editor, or it failed.
+        OSError: There is no editor, or the editor failed.
     """
     editor = _read_git_output("var", "GIT_EDITOR")
     with TemporaryDirectory() as folder:
@@ -59,7 +59,10 @@ def _read_git_output(*words: str) -> str:
 
 
 def _run_interactive_command(command: str, data: bytes | None, *arguments: str) -> int:
-    """Run a shell command as git runs pagers and editors. While it runs, only that program handles Ctrl-C."""
+    """Run a pager or editor ``command`` through the shell, as git does, and return its exit code.
+
+    ``data`` is sent to its standard input. While the command runs, SWOOSH ignores Ctrl-C and leaves it to that program.
+    """
     child = ChildProcess(
         ("/bin/sh", "-c", command, command, *arguments),
         environment={"LESS": "FRX", "LV": "-c", **inherited_environment()},

@@ -1,6 +1,7 @@
-"""Implements ``swoosh plan``, which has an agent turn a goal into tasks, and lets the user decide on them.
+"""Implements ``swoosh plan``, which has an agent turn a goal into tasks, and lets the user accept or change those
+tasks.
 
-If `swoosh up` is not running, this starts one only for the planning, and stops it at the end.
+If `swoosh up` is not running, the command starts a `swoosh up` only for the planning, and stops it at the end.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from pathlib import Path
 
 import click
 
-from cluster.agents.actions.goals import AcceptPlan, add_goal_once
+from cluster.agents.actions.goals import AcceptPlan, add_goal_if_missing
 from cluster.agents.adapters.registry import list_installed_agents
 from cluster.agents.home import Home
 from cluster.agents.local import background, records
@@ -29,7 +30,7 @@ from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import EndedWithQuestion, RunningAgentAsks, derive_awaiting_input_status
 from cluster.agents.policy.text import to_short_line
 from cluster.cli.acting import build_redacted_goal, perform_action_or_exit
-from cluster.cli.board import now_ms, require_user_home, run_with_cluster
+from cluster.cli.board import now_ms, require_user_repository, run_with_cluster
 from cluster.cli.choices import PromptChoice, is_interactive
 from cluster.cli.connection import CommandConnection, connection_options
 from cluster.cli.errors import run_async_command
@@ -43,14 +44,20 @@ from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, bu
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import BoardExcerpt
-from swoosh.regions.board.fields import check_ids
+from swoosh.regions.board.fields import check_task_ids
 from swoosh.state import AttemptCause, BoardTask, ProposedTask, TaskState
 
 POLL_INTERVAL_SECONDS = 0.3
 AGENT_STARTUP_SECONDS = 5.0
-"""Agents that are just starting may take this long to announce themselves."""
+"""Is the time that newly started agents may take to announce themselves on the board.
+
+Only after this time does `swoosh plan` report that no agent is present.
+"""
 _CAUSES_NEEDING_PERSON = (AttemptCause.LOGIN, AttemptCause.MACHINE, AttemptCause.UNKNOWN)
-"""If an agent cannot work for one of these reasons, waiting does not help."""
+"""Lists the causes of a failed attempt that a person must fix, such as a missing login.
+
+Waiting for another attempt does not help with these causes.
+"""
 
 
 @click.command(epilog='Example: swoosh plan "Let readers search the notes" --agent claude')
@@ -84,7 +91,7 @@ def plan(
     if (goal is None) == (path is None):
         raise click.UsageError('say what you want, as in `swoosh plan "Add a search"`, or name a file with --from')
     wanted = _parse_goal_argument(goal, path, auto_accept=yes)
-    name, home = wanted if isinstance(wanted, str) else wanted.id, require_user_home("plan")
+    name, home = wanted if isinstance(wanted, str) else wanted.id, require_user_repository("plan")
     is_served = key is not None and (home.is_up or not connection.is_stopped)
     if key and is_served and (home.is_up or not agent):
         if agent:
@@ -119,7 +126,7 @@ def _suggest_swoosh_up(session: ReviewSession, name: str, options: Sequence[str]
 def _parse_goal_argument(goal: str | None, path: Path | None, *, auto_accept: bool) -> NewGoal | str:
     """Return the new goal that the user has written, or the id of the existing goal that they have named."""
     with suppress(ValueError):
-        check_ids("goal", goal or "")
+        check_task_ids("goal", goal or "")
         return goal or ""
     try:
         written = read_user_file(path) if path else sys.stdin.read() if goal == "-" else goal or ""
@@ -139,7 +146,7 @@ def _pick_installed_agent() -> str:
 
 @contextmanager
 def _run_planning_only_up(home: Home, name: str, options: Sequence[str]) -> Iterator[None]:
-    """Run a `swoosh up` that only plans for this goal, for the duration of the block."""
+    """Run a `swoosh up` that does nothing but plan the goal ``name``, for the duration of the ``with`` block."""
     print_message(f"`swoosh up` is not running, so {options[1]} is started for the planning alone.")
     up = ChildProcess(
         build_swoosh_command("up", home.top, *options, "--detach", "--plan-only", name),
@@ -173,9 +180,9 @@ def _find_goal_or_exit(session: ReviewSession, name: str) -> BoardTask:
 
 @dataclass(frozen=True, slots=True)
 class _GoalFollower:
-    """Follows the goal ``name`` until its plan is accepted or the user leaves.
+    """Follows the planning of the goal ``name`` until its plan is accepted or the user quits.
 
-    ``is_alone`` is true if no regular `swoosh up` runs; see ``_run_planning_only_up``.
+    ``is_alone`` is true if no regular `swoosh up` is running, so that at most a temporary `swoosh up` plans this goal.
     """
 
     session: ReviewSession
@@ -193,7 +200,7 @@ class _GoalFollower:
             try:
                 run_with_cluster(
                     session.connection,
-                    lambda client: add_goal_once(Board(client, session.project), wanted),
+                    lambda client: add_goal_if_missing(Board(client, session.project), wanted),
                     session.key,
                 )
             except ValueError as error:
@@ -213,14 +220,18 @@ class _GoalFollower:
             raise
 
     def handle_without_agent(self) -> bool:
-        """Handle the goal for as long as it waits for the user. Return whether it then needs an agent."""
+        """Handle the goal for as long as it waits for the user rather than for an agent, for example by asking the
+        user to accept its plan. Return whether the goal then needs an agent.
+        """
         while (task := _find_goal_or_exit(self.session, self.name)).state not in (TaskState.OPEN, TaskState.CLAIMED):
             if not self._handle_halted_goal(task):
                 return False
         return True
 
     def _handle_halted_goal(self, task: BoardTask) -> bool:
-        """Handle a goal that no agent is working on. Return whether to keep following it."""
+        """Take the next step for a goal that no agent is working on: show its accepted plan, accept or review its
+        proposed plan, or answer its agent's question. Return whether the command should keep following the goal.
+        """
         session, name = self.session, self.name
         if goals.is_planned_goal(task):
             self._print_added_tasks(task)
@@ -253,7 +264,7 @@ class _GoalFollower:
         return False
 
     def _print_added_tasks(self, task: BoardTask) -> None:
-        """Show the tasks that the plan has added, as they are now."""
+        """Print the current version of each task that the accepted plan of the goal ``task`` has added to the board."""
         assert task.goal
         board = self.session.fetch_board()
         added = [(name, board.tasks[name]) for name in task.goal.added]
@@ -274,7 +285,10 @@ class _GoalFollower:
         print_json({"goal": self.name, "proposal": task.evidence, "accepted": task.is_finished, "tasks": listed})
 
     async def _wait_until_user_needed(self, client: Client) -> BoardTask:
-        """Print the planning's progress until no agent can continue it, and return the goal's task."""
+        """Print the progress of the goal's planning until the goal is finished or needs the user.
+
+        Return the board's task for the goal.
+        """
         board, clock, last_message = Board(client, self.session.project), SystemClock(), None
         began, began_ms = clock.monotonic(), now_ms()
         while True:
@@ -282,7 +296,7 @@ class _GoalFollower:
             task = excerpt.board.tasks[self.name]
             if task.state not in (TaskState.OPEN, TaskState.CLAIMED) or task.open_request:
                 return task
-            obstacle = self._find_obstacle(
+            obstacle = self._find_planning_obstacle(
                 excerpt, began_ms, has_waited=clock.monotonic() > began + AGENT_STARTUP_SECONDS
             )
             if obstacle and (self.is_alone or not self._can_prompt_user):
@@ -300,10 +314,11 @@ class _GoalFollower:
         why = task_wording.explain_task_wait(self.name, seen.board)
         return f"Waiting for an agent ({why})." if why else "Waiting for an agent."
 
-    def _find_obstacle(self, seen: BoardExcerpt, began_ms: int, *, has_waited: bool) -> str | None:
-        """Describe the problem that a person must fix before the open goal can be planned.
+    def _find_planning_obstacle(self, seen: BoardExcerpt, began_ms: int, *, has_waited: bool) -> str | None:
+        """Describe the problem that a person must fix before an agent can plan the goal, such as a missing agent or
+        login.
 
-        Return None if there is none.
+        Return None if there is no such problem, or if the goal's task is not open.
         """
         task, now = seen.board.tasks[self.name], now_ms()
         if task.state != TaskState.OPEN:

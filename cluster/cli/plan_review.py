@@ -1,7 +1,7 @@
-"""Shows the proposal for a goal, and lets the user accept it, edit it or request changes.
+"""Shows the plan that an agent has proposed for a goal, and lets the user accept it, edit it or request changes.
 
-`swoosh plan` and `swoosh review` both use this. Edits stay in a file until they are accepted, so they survive a mistake
-in them, a refusal, and the end of the command.
+`swoosh plan` and `swoosh review` both use this module. The user's edits stay in a file until the plan is accepted. So
+the edits are not lost if they contain a mistake, if the cluster refuses them, or if the command ends.
 """
 
 from __future__ import annotations
@@ -35,21 +35,26 @@ from swoosh.text import replace_unprintable
 
 
 def format_awaited_proposal(task: BoardTask) -> str:
-    """Format the agent's summary and the proposal that awaits a decision."""
+    """Format the plan that an agent has proposed for the goal ``task`` and that awaits the user's decision,
+    preceded by the agent's summary.
+    """
     summary = f"\n{replace_unprintable(task.note)}" if task.note else ""
     return f"{to_one_line(task.agent)} proposes this plan.{summary}\n\n{format_proposal(get_pending_proposal(task))}\n"
 
 
 @dataclass(frozen=True, slots=True)
 class PlanReview:
-    """Lets the user review the proposal that ``task`` had when it was read. A verdict counts only for that proposal."""
+    """Lets the user review the plan that an agent has proposed for the goal ``task``.
+
+    The user's verdict applies only to the plan in this copy of ``task``, and not to any newer plan on the board.
+    """
 
     home: Home
     name: str
     task: BoardTask
     read: Callable[[], BoardSnapshot]
     perform: Callable[[BoardAction], bool]
-    """Performs an action, tells the user the outcome, and returns whether it succeeded."""
+    """Performs an action on the board, tells the user the outcome, and returns whether the action succeeded."""
 
     def prompt_for_verdict(self, *ways_out: PromptChoice) -> bool:
         """Prompt until the user gives a verdict or chooses one of ``ways_out``. Return whether they gave a verdict."""
@@ -82,7 +87,10 @@ class PlanReview:
         return self.home.folder / "proposals" / f"{self.name}.{self.task.claims}.md"
 
     def _show_proposal(self) -> ParsedProposal:
-        """Show the proposal, including any edits by the user, and its errors."""
+        """Print the proposed plan, including any edits by the user, and the errors that prevent its acceptance.
+
+        Return the parsed plan.
+        """
         board, tasks, notes = self.read(), get_pending_proposal(self.task), list[str]()
         if self._edits_file.exists():
             proposal, notes = parse_proposal_checklist(
@@ -116,10 +124,10 @@ class PlanReview:
             print_message(str(error))
 
     def _accept_proposal(self, tasks: Sequence[ProposedTask]) -> bool:
-        """Approve the tasks.
+        """Accept the goal's plan with ``tasks``, and return whether that succeeded.
 
-        Send them with the approval if they were edited or have an acceptance command, since such a command runs only if
-        the approval contains it.
+        Include the tasks in the approval if the user has edited them, or if a task has an acceptance command, since
+        such a command runs only if the approval contains it.
         """
         is_plain = tasks == get_pending_proposal(self.task) and not any(each.acceptance for each in tasks)
         sent = None if is_plain else tuple(ProposedTaskDraft(**get_proposed_task_fields(each)) for each in tasks)

@@ -1,8 +1,9 @@
 """Loads the plugins, which are optional packages that no other package imports.
 
-A plugin's package has its commands in ``commands/``, named in its `COMMANDS` under the `TITLE` of their group. In
-``plugin.py`` it has a class `Plugin` (cluster/node/plugin.py) and `example_metrics`. In ``simulated.py`` it simulates
-its outside system for `swoosh simulate`. To delete a plugin, delete its package, its tests, and its name here.
+A plugin's package has its commands in ``commands/``. The package's `COMMANDS` lists their names, and its `TITLE` is
+their heading in the help. The plugin's ``plugin.py`` has a class `Plugin` (cluster/node/plugin.py) and
+`example_metrics`. Its ``simulated.py`` simulates its outside system for `swoosh simulate`. To delete a plugin, delete
+its package, its tests, and its name in ``PLUGIN_PACKAGE_NAMES``.
 """
 
 from __future__ import annotations

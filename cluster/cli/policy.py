@@ -1,6 +1,7 @@
-"""Implements ``swoosh policy``, which shows a policy's rules, and ``swoosh scan``, which scans files with it.
+"""Implements ``swoosh policy``, which shows the rules of a secret policy, and ``swoosh scan``, which scans files for
+secrets with such a policy.
 
-Neither needs a cluster.
+Neither command needs a cluster.
 """
 
 from __future__ import annotations
@@ -95,7 +96,11 @@ def scan(
 
 
 def _build_scan_document(policy: SecretPolicy, findings: tuple[SecretFinding, ...]) -> dict[str, Any]:
-    """Build the JSON output, with the findings and the inputs for INGESTION_REJECTED that follow from them."""
+    """Build the JSON output of ``swoosh scan``.
+
+    It lists the ``findings``, and has the inputs for the transition INGESTION_REJECTED if any finding would quarantine
+    a project.
+    """
     grave = report.select_quarantining_findings(findings)
     return {
         "policy_version": policy.version,

@@ -1,4 +1,7 @@
-"""Prints what a project waits for, from whom, and what to type. The nodes work that out."""
+"""Formats a project's status for the terminal: what the project waits for, who must act, and which commands help.
+
+The nodes compute the status.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +12,17 @@ import msgspec
 
 from swoosh.client import Client, Rejected
 from swoosh.hlc import duration_text
-from swoosh.project_status import FIRST_TASKS, ProjectCondition, ProjectStatus
+from swoosh.project_status import UNUSED_PROJECT_WAIT_TEXT, ProjectCondition, ProjectStatus
 from swoosh.wait_reasons import ResponsibleParty, WaitReason
 
 MAX_PROJECTS_SHOWN = 10
 
 
 def parse_project_status(answer: Mapping[str, Any]) -> ProjectStatus | None:
-    """Extract the status from a response about a project. Nodes of 0.8.0 and earlier send none."""
+    """Extract a project's status from a node's response ``answer``.
+
+    Return None if the response has no status, as with nodes of version 0.8.0 and earlier.
+    """
     if not answer.get("condition"):
         return None
     return msgspec.convert(
@@ -25,22 +31,27 @@ def parse_project_status(answer: Mapping[str, Any]) -> ProjectStatus | None:
 
 
 async def fetch_project_status(client: Client, project: str) -> ProjectStatus | None:
-    """Ask for a project's status. Return None if there is no such project, or this caller may not read it."""
+    """Fetch the status of ``project`` from the cluster.
+
+    Return None if there is no such project, or if the client may not read it.
+    """
     try:
         return parse_project_status(await client.get("/next-steps", project=project))
     except Rejected:
         return None
 
 
-def format_awaited_item(awaited: WaitReason) -> str:
-    """Describe one thing that a project waits for, and from whom."""
+def format_wait_reason(awaited: WaitReason) -> str:
+    """Format one reason why a project waits, with the party that must act and the time until its window opens."""
     window = f"its window opens in {duration_text(awaited.opens_in_ms)}" if awaited.opens_in_ms else ""
     notes = (window,) if awaited.who is ResponsibleParty.CLOCK else filter(None, (f"from: {awaited.who}", window))
     return f"{awaited.what} ({'; '.join(notes)})"
 
 
 def format_status_lines(project: str, status: ProjectStatus, *, with_steps: bool = False) -> Iterator[str]:
-    """Describe a project in full, with every command that may help."""
+    """Yield the lines that describe the ``status`` of ``project``: its condition, each reason why it waits, and
+    every command that may help.
+    """
     condition = "" if status.condition is ProjectCondition.RUNNING else f" is {status.condition}"
     if not status.waiting_for:
         yield f"{project}{condition or ' waits for nothing'}."
@@ -48,19 +59,24 @@ def format_status_lines(project: str, status: ProjectStatus, *, with_steps: bool
     yield f"{project}{condition}{', and' if condition else ''} waits for:"
     for awaited in status.waiting_for:
         step = f"{awaited.step}: " if with_steps and awaited.step else ""
-        yield f"  {step}{format_awaited_item(awaited)}"
+        yield f"  {step}{format_wait_reason(awaited)}"
         yield from (f"    {remedy.purpose}: {remedy.command}" for remedy in awaited.remedies)
 
 
-def needs_attention(status: ProjectStatus) -> bool:
+def project_needs_attention(status: ProjectStatus) -> bool:
     """Return whether a project is held or degraded, or waits for a person."""
     return status.needs_person or status.condition in (ProjectCondition.HELD, ProjectCondition.DEGRADED)
 
 
 def format_attention_lines(rows: Sequence[Mapping[str, Any]]) -> Iterator[str]:
-    """Describe the first projects of a list that need attention. A project that has never been used is left out."""
+    """Yield status lines for the projects in ``rows`` that need attention, for at most ``MAX_PROJECTS_SHOWN`` projects.
+
+    Leave out projects that have never been used.
+    """
     found = [
-        (row["project"], status) for row in rows if (status := parse_project_status(row)) and needs_attention(status)
+        (row["project"], status)
+        for row in rows
+        if (status := parse_project_status(row)) and project_needs_attention(status)
     ]
     found = [(name, status) for name, status in found if not is_project_unused(status)]
     for name, status in found[:MAX_PROJECTS_SHOWN]:
@@ -71,9 +87,11 @@ def format_attention_lines(rows: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 def is_project_unused(status: ProjectStatus) -> bool:
     """Return whether a project only waits for its first tasks, as the project `default` does in most clusters."""
-    return status.condition is ProjectCondition.RUNNING and [each.what for each in status.waiting_for] == [FIRST_TASKS]
+    return status.condition is ProjectCondition.RUNNING and [each.what for each in status.waiting_for] == [
+        UNUSED_PROJECT_WAIT_TEXT
+    ]
 
 
-def summarize_awaited_items(status: ProjectStatus | None) -> str | None:
-    """Say in one cell of a table what a project waits for."""
-    return "; ".join(map(format_awaited_item, status.waiting_for)) or None if status else None
+def summarize_wait_reasons(status: ProjectStatus | None) -> str | None:
+    """Return the reasons why a project waits as one line for a table cell, or None if the project waits for nothing."""
+    return "; ".join(map(format_wait_reason, status.waiting_for)) or None if status else None

@@ -152,23 +152,31 @@ def explain(
 
 
 class StepToSign(NamedTuple):
-    """Describes the step that a command signs. Without a project, it changes the state that all projects share."""
+    """Describes a proposal that a command signs and sends.
+
+    By default its project is ``@cluster``, which holds the state that all projects share.
+    """
 
     transition: str
     inputs: dict[str, Any]
     project: str = CLUSTER
     decided_on: str | None = None
-    """Holds the state hash that the user has seen. Without it, changes in the meantime do not matter."""
+    """Holds the hash of the state that the user saw when deciding.
+
+    The cluster refuses the proposal if the state has changed since. If the field is None, changes in the meantime do
+    not matter.
+    """
     idem_key: str | None = None
 
 
 def signing_command(
     group: click.Group, key: str, **settings: Any
 ) -> Callable[[Callable[..., StepToSign]], click.Command]:
-    """Turn a function that returns the step to sign into a command of ``group``.
+    """Return a decorator that turns a function which returns a ``StepToSign`` into a command of ``group``.
 
-    The function gets the connection and the arguments. It may read the cluster and prompt the user. ``key`` says whose
-    key signs. The command prints the outcome, and exits as `swoosh propose` does.
+    The function receives the connection and the command's arguments, and may read the cluster and prompt the user.
+    ``key`` is the help text of --key, which says whose key must sign. The command signs and sends the step, prints the
+    outcome, and exits as `swoosh propose` does.
     """
 
     def define(step: Callable[..., StepToSign]) -> click.Command:
@@ -205,7 +213,11 @@ def report_outcome(
     *,
     again: str = "Before you repeat it, check whether it was applied; its key is",
 ) -> None:
-    """Print an outcome. Unless it was accepted, exit with the matching code."""
+    """Print the ``outcome`` of a proposal.
+
+    Exit with code 1 if the proposal was refused, or with 75 if it may still be applied. ``again`` is the advice that is
+    printed for an unknown outcome.
+    """
     if connection.is_json_output:
         print_json(_outcome_to_json(outcome))
     elif isinstance(outcome, Accepted):
@@ -230,17 +242,18 @@ def report_outcome(
 
 
 def _is_outcome_undecided(outcome: Outcome) -> bool:
-    """Return whether the proposal may still be applied.
+    """Return whether a proposal with this ``outcome`` may still be applied.
 
-    Even if no node accepted it this time, an earlier attempt with the same key may succeed.
+    That is also possible after a refusal that is due to the cluster's condition, such as a missing leader, because an
+    earlier attempt with the same idempotency key may still succeed.
     """
     return isinstance(outcome, Unknown) or (isinstance(outcome, Refused) and outcome.code in CLUSTER_CONDITION_CODES)
 
 
 async def _check_named_project_exists(client: Client, project: str, inputs: dict[str, Any]) -> None:
-    """Check that the project named in a cluster step's inputs exists.
+    """If a proposal for ``@cluster`` names a project in its ``inputs``, end the command unless that project exists.
 
-    Guards cannot, because they see only their own project.
+    The statechart's guards cannot check this, because a guard sees only the state of its own project.
     """
     if project == CLUSTER and "project" in inputs:
         with suppress(Rejected):  # a proposal needs no read token
@@ -303,7 +316,9 @@ def _print_dry_run_outcome(name: str, outcome: Outcome) -> None:
 
 
 def _get_head_to_propose_on(outcome: Outcome) -> str | None:
-    """Return the state hash that a proposal must name now."""
+    """Return the project's current state hash according to the ``outcome`` of a dry run, for use with `swoosh
+    propose --head`. Return None if the outcome does not show the hash.
+    """
     match outcome:
         case Accepted():
             return outcome.state_pre_hash

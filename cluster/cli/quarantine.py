@@ -1,8 +1,8 @@
 """Implements ``swoosh quarantine``, which shows why a project is quarantined, and ends the quarantine.
 
-A release states that a person has checked every finding. So the command shows the findings, asks for confirmation, and
-names exactly these findings and the state that they came from. If a finding was added in the meantime, the release is
-refused.
+By releasing a project, a person states that they have checked every policy finding. So the command shows the findings,
+asks for confirmation, and names in its proposal exactly those findings and the state that they came from. If a finding
+was added in the meantime, the release is refused.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Provides the cluster queries that several commands share.
 
-A command accepts any value that another has printed, so ``resolve_log_position`` and ``expand_state_hash`` also resolve
-times and shortened hashes.
+Any value that one command prints can be passed to another command. For that, ``resolve_log_position`` also accepts
+printed times, and ``expand_state_hash`` accepts shortened hashes.
 """
 
 from __future__ import annotations
@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from swoosh.chart import Chart
 
 PROJECTS_PER_PAGE = "200"
-"""A node returns at most this many projects in one response."""
+"""Is the page size for ``GET /projects``, which is the largest number of projects that a node returns in one
+response.
+"""
 
 
 async def fetch_active_chart(client: Client) -> Chart:
@@ -51,9 +53,9 @@ async def iter_project_rows(client: Client, **query: str) -> AsyncIterator[dict[
 
 
 async def resolve_log_position(client: Client, project: str, text: str) -> str:
-    """Convert ``text`` to a log position that the nodes accept, which is an index or a time.
+    """Convert the user's ``text`` to a log position that the nodes accept, which is a log index or a time.
 
-    ``text`` may also be a step's HLC.
+    If ``text`` is the hybrid logical clock (HLC) of one of the project's records, return that record's log index.
     """
     if "#" not in text:
         return text.removesuffix(" UTC")
@@ -67,7 +69,10 @@ async def resolve_log_position(client: Client, project: str, text: str) -> str:
 
 
 async def expand_state_hash(client: Client, project: str, text: str) -> str:
-    """Expand ``text`` to the full state hash if it is an abbreviation from ``shorten_hash``."""
+    """Return the project's full current state hash if ``text`` is its abbreviation, as commands print it.
+
+    Return ``text`` unchanged if it is not an abbreviated hash. End the command if it abbreviates another hash.
+    """
     if len(text) != SHORT_HASH_CHARS:
         return text
     state = await client.state(project, projection=["HLCLast"])

@@ -11,8 +11,9 @@ from swoosh.text import replace_unprintable
 
 
 def is_user_present() -> bool:
-    """Return whether the process runs in a terminal's foreground. A background job would be suspended if it read
-    input.
+    """Return whether this process runs in a terminal's foreground, so that it can ask the user a question.
+
+    A background job would be suspended if it read from the terminal.
     """
     if not (sys.stderr.isatty() and os.isatty(0)):
         return False

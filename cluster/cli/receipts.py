@@ -1,4 +1,6 @@
-"""Implements ``swoosh receipts``, which exchanges the receipts of changes with a git remote. It needs no cluster."""
+"""Implements ``swoosh receipts``, which pushes the signed receipts of merged work to a git remote, and fetches them
+from a remote. It needs no cluster.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,10 @@ def fetch(remote: str | None) -> None:
 def _exchange_receipts(
     step: Callable[[ReceiptStore, str], Awaitable[None]], remote: str | None
 ) -> tuple[str, int, int]:
-    """Push or fetch receipts. Return the remote, and the number of receipts in this repository before and after."""
+    """Run ``step``, which pushes or fetches receipts, against the git ``remote``.
+
+    Return the name of the remote used, and the number of receipts in this repository before and after the step.
+    """
 
     async def go() -> tuple[str, int, int]:
         home = await find_home(Path.cwd())

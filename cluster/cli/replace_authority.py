@@ -1,8 +1,9 @@
 """Implements ``swoosh certs replace-authority``, which gives a cluster a new certificate authority while it serves.
 
-There are three steps, and each begins only when every running node reports that it has completed the one before. So any
-two nodes accept each other at all times. The files themselves are the only record of progress. Repeating a completed
-step changes nothing, so an interrupted command is simply run again. The old authority's key is not needed.
+The nodes first trust the new authority too, then get certificates from it, and finally refuse the old authority. Each
+step begins only when every running node reports that it has completed the previous step. So any two nodes accept each
+other at all times. The certificate files are the only record of progress. Repeating a completed step changes nothing,
+so an interrupted command is simply run again. The old authority's key is not needed.
 """
 
 from __future__ import annotations
@@ -34,28 +35,33 @@ from cluster.security import certificates, secret_files
 from cluster.security.certificates import AUTHORITY, NODE, KeyPair, TrustedAuthorities
 from cluster.security.key_tokens import create_read_token
 from cluster.security.secret_files import SecretError
-from cluster.security.tls import Credentials, PeerName
+from cluster.security.tls import NodeTlsCredentials, PeerName
 from swoosh.client import Client, Key, Policy, Unavailable
 
 LOOK_SECONDS, ASK_SECONDS = 0.5, 3.0
 WAIT_NOTICE_SECONDS = 12.0
-"""The command waits this long before it says what it is waiting for. Nodes reread their files every five seconds."""
+"""Is the time that the command waits for the nodes before it prints which nodes it is waiting for.
+
+Nodes reread their certificate files only every five seconds.
+"""
 RERUN_ADVICE = "The cluster keeps serving. Run the same command again to go on"
 CERTIFICATE_FILES = (AUTHORITY, NODE, config.TLS_KEY_FILE_NAME)
-"""The operator copies these files in every step.
+"""Lists the files that the operator must copy to each remote node in every step of replacing the certificate authority.
 
-No step changes all of them, but one repeatable command also suits a node that missed a step.
+No step changes all these files. But copying them all lets the operator repeat one command, and also updates a node that
+has missed a step.
 """
 _PRIVATE_KEY_HEADER = b"-----BEGIN PRIVATE KEY-----"
 
 
 class NodeCertificateFiles:
-    """Manages the certificates in one node's directory. It does not need the node's identity, which may be
-    elsewhere.
+    """Manages the certificate files in one node's directory.
+
+    This works without the node's age identity, which may exist only on the node's machine.
     """
 
     def __init__(self, directory: ClusterDirectory, node: str) -> None:
-        if not directory.has_node(node):
+        if not directory.has_node_directory(node):
             raise Misconfigured(f"{node} is a member, but {directory.path} lacks its directory; copy it here")
         self._name, self._home = PeerName(node, directory.cluster_id), directory.path / node
         self.folder = self._home / read_config_file(directory.get_config_path(node), {}).file.peer.certificates
@@ -63,14 +69,19 @@ class NodeCertificateFiles:
         self._read_trust()  # fails before anything is changed
 
     def add_trusted_authority(self, authority: KeyPair) -> None:
-        """Add an authority to those that the node trusts."""
+        """Add the certificate of ``authority`` to the node's file of trusted certificate authorities, unless it is
+        there already.
+        """
         if certificates.compute_authority_id(authority.certificate) not in self._read_trust().authorities:
             replace_file_keeping_owner(
                 self.folder / AUTHORITY, authority.certificate + (self.folder / AUTHORITY).read_bytes()
             )
 
     def issue_certificate(self, authority: KeyPair) -> None:
-        """Give the node a new key and certificate. The certificate is written last, so it shows that both are
+        """Give the node a new key and a certificate from ``authority``, unless its certificate is already from that
+        authority.
+
+        The certificate is written after the key, so a certificate from the new authority shows that both files are
         complete.
         """
         if self._read_trust().issuer == certificates.compute_authority_id(authority.certificate):
@@ -86,21 +97,22 @@ class NodeCertificateFiles:
         replace_file_keeping_owner(self.folder / NODE, made.certificate, mode=0o644)
 
     def remove_other_authorities(self, authority: KeyPair) -> None:
-        """Make the node trust only this authority."""
+        """Make the node trust only the certificate authority ``authority``."""
         replace_file_keeping_owner(self.folder / AUTHORITY, authority.certificate)
 
     def _read_trust(self) -> TrustedAuthorities:
         trusted, own = ((self.folder / name).read_bytes() for name in (AUTHORITY, NODE))
         try:
-            return certificates.list_trusted_authorities(Credentials(self.folder, trusted, own, key=b""))
+            return certificates.list_trusted_authorities(NodeTlsCredentials(self.folder, trusted, own, key=b""))
         except ValueError:
             raise Misconfigured(f"{AUTHORITY} or {NODE} in {self.folder} is damaged; copy both from the node") from None
 
 
 class AuthorityReplacementStep(NamedTuple):
-    """Describes one step of the replacement.
+    """Describes one step of replacing a cluster's certificate authority.
 
-    ``write`` changes a node's files. ``is_taken`` checks the node's report against the new authority.
+    ``write`` changes a node's certificate files for the step. ``is_taken`` returns whether a node has completed the
+    step, given the node's report of its trusted authorities and the new authority's id.
     """
 
     title: str
@@ -126,7 +138,9 @@ REPLACEMENT_STEPS = (
 
 
 class MemberTrustReport(msgspec.Struct, frozen=True):
-    """Holds the fields of a row of `GET /members` that the replacement needs."""
+    """Holds the fields of a member's row in `GET /members` that are needed to replace the certificate authority,
+    such as the authorities that the member trusts.
+    """
 
     id: str
     role: str
@@ -176,7 +190,7 @@ def replace_authority(
             if not (yes or (directory / NEXT_AUTHORITY_FILE).exists()) and sys.stdin.isatty():
                 click.confirm(f"Replace the certificate authority of {', '.join(nodes)}?", abort=True, err=True)
             authority = _load_or_create_next_authority(files)
-            run_async_command(guide.complete_steps(nodes, authority))
+            run_async_command(guide.complete_replacement_steps(nodes, authority))
             _install_authority(directory, authority)
     except (Misconfigured, SecretError, ValueError) as error:
         exit_with_error(str(error))
@@ -191,7 +205,11 @@ def replace_authority(
 
 @dataclass(frozen=True, slots=True)
 class AuthorityReplacementGuide:
-    """Carries out one run of ``swoosh certs replace-authority``. ``wait`` is in seconds."""
+    """Carries out one run of ``swoosh certs replace-authority``.
+
+    ``wait`` is the time in seconds to wait for the nodes in each step, and ``stopped`` names the nodes that are not
+    waited for.
+    """
 
     files: ClusterDirectory
     endpoints: tuple[str, ...]
@@ -200,7 +218,11 @@ class AuthorityReplacementGuide:
     wait: float
 
     async def check_and_list_members(self) -> list[str]:
-        """Return the names of all members, after checking that their authority can be replaced now."""
+        """Return the names of the cluster's members.
+
+        End the command if their certificate authority cannot be replaced now, for example because a member runs an
+        older release.
+        """
         try:
             found = await self._fetch_members()
         except Unavailable as error:
@@ -214,8 +236,11 @@ class AuthorityReplacementGuide:
             exit_with_error(f"upgrade {', '.join(old)} first: an older release keeps trusting the old authority")
         return sorted(found)
 
-    async def complete_steps(self, nodes: Mapping[str, NodeCertificateFiles], authority: KeyPair) -> None:
-        """Carry out the three steps, as far as they are not done yet."""
+    async def complete_replacement_steps(self, nodes: Mapping[str, NodeCertificateFiles], authority: KeyPair) -> None:
+        """Carry out the remaining steps of replacing the certificate authority of ``nodes`` with ``authority``.
+
+        After each step, wait until all running nodes use the new files.
+        """
         new = certificates.compute_authority_id(authority.certificate)
         try:
             for number, step in enumerate(REPLACEMENT_STEPS, 1):
@@ -249,7 +274,10 @@ class AuthorityReplacementGuide:
             obstacles = await self._find_obstacles(step, new, nodes)
 
     async def _find_obstacles(self, step: AuthorityReplacementStep, new: str, nodes: Collection[str]) -> dict[str, str]:
-        """Return, for each node that is not ready for the next step, the reason why."""
+        """Return, for each of ``nodes`` that has not completed ``step``, the reason why.
+
+        ``new`` is the id of the new certificate authority.
+        """
         try:
             found = await self._fetch_members() if nodes else {}
         except Unavailable as error:
@@ -265,7 +293,10 @@ class AuthorityReplacementGuide:
         return obstacles
 
     async def _fetch_members(self) -> dict[str, MemberTrustReport]:
-        """Fetch the members' reports from all endpoints. Raise Unavailable if none responds."""
+        """Fetch `GET /members` from all endpoints, and return each member's report of the authorities that it trusts.
+
+        Raise Unavailable if no endpoint responds.
+        """
         answers = await asyncio.gather(*map(self._fetch_members_from, self.endpoints))
         documents = [each for each in answers if not isinstance(each, Unavailable)]
         if not documents:
@@ -296,7 +327,10 @@ def _derive_admin_token(files: ClusterDirectory) -> str | None:
 
 
 def _load_or_create_next_authority(files: ClusterDirectory) -> KeyPair:
-    """Return the authority that an interrupted run has created, or else create a new one."""
+    """Return the new certificate authority that will replace the cluster's current one.
+
+    Load it if an interrupted run has already created it, and otherwise create it.
+    """
     path, now = files.path / NEXT_AUTHORITY_FILE, _utc_now()
     if not path.exists():
         made = certificates.create_authority(

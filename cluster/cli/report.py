@@ -1,5 +1,5 @@
-"""Implements ``swoosh report``, which shows the results of `swoosh up`, and ``swoosh stop``, which ends it from
-elsewhere.
+"""Implements ``swoosh report``, which shows the results of `swoosh up`, and ``swoosh stop``, which stops a running
+`swoosh up` from another terminal.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import click
 
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.names import names_in_use
+from cluster.agents.names import list_agent_names_in_use
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER
@@ -68,7 +68,7 @@ def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) 
                 raise click.exceptions.Exit
         elif stop_first:
             print_message(f"`swoosh up` is not running for {home.top}.")
-        if stop_first and (others := names_in_use(home.folder / "agents")):
+        if stop_first and (others := list_agent_names_in_use(home.folder / "agents")):
             print_message(
                 f"Agents that were started separately are still running: {', '.join(others)}. "
                 "To stop them, press Ctrl-C where `swoosh agent` runs, or end their MCP session."
@@ -88,7 +88,7 @@ def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) 
 def _print_untaken_diff(repository: Path, output: str) -> None:
     from cluster.agents.local import background, records
     from cluster.agents.take.outstanding import compare_with_merged_work
-    from cluster.cli.forge_options import use_known_forge
+    from cluster.cli.forge_options import connect_to_known_forge
     from cluster.cli.task_diff import TaskDiff, print_task_diff, read_comparison_diff
 
     async def go() -> TaskDiff:
@@ -97,7 +97,7 @@ def _print_untaken_diff(repository: Path, output: str) -> None:
         known = await records.try_read_board(home) or records.load_run_record(home)
         if known is None:
             raise FileNotFoundError(f"no report is stored for {home.top}; run `swoosh up`")
-        await use_known_forge(home)
+        await connect_to_known_forge(home)
         return await read_comparison_diff(home, await compare_with_merged_work(home, known.board.rules))
 
     try:
@@ -108,7 +108,7 @@ def _print_untaken_diff(repository: Path, output: str) -> None:
 
 
 def print_report(found: RunReport) -> None:
-    """Print a report for a person to read."""
+    """Print the report ``found`` on a run of `swoosh up` as text for a person to read."""
     from cluster.agents.policy.reports.report import format_run_report
 
     columns = shutil.get_terminal_size().columns if sys.stdout.isatty() else None

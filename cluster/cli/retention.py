@@ -18,7 +18,7 @@ from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from swoosh import limits
 from swoosh.client import Client
 from swoosh.hlc import duration_text, format_timestamp
-from swoosh.observed_time import ACCEPTED
+from swoosh.observed_time import GAPS_ACCEPTED_TRANSITION
 from swoosh.proposal import CLUSTER
 from swoosh.retention import KEEP_EVERYTHING
 from swoosh.state import RetentionPolicy, RetentionRegion, SettingsRegion
@@ -28,10 +28,10 @@ _MS_PER_UNIT = {"y": 365 * 86_400_000, "w": 7 * 86_400_000, "d": 86_400_000, "h"
 _PERIOD_PATTERN = re.compile(rf"([0-9]{{1,9}})({'|'.join(_MS_PER_UNIT)})")
 
 
-class PeriodType(click.ParamType[int]):
-    """Parses a period such as ``90d`` into milliseconds, and ``forever`` into 0.
+class RetentionPeriodType(click.ParamType[int]):
+    """Parses a retention period such as ``90d`` into milliseconds, and ``forever`` into 0.
 
-    There is no unit ``m``, which some read as months.
+    The unit for minutes is ``min``. There is no unit ``m``, because some people would read it as months.
     """
 
     name = "period"
@@ -47,8 +47,11 @@ class PeriodType(click.ParamType[int]):
         return period_ms
 
 
-def format_period(period_ms: int) -> str:
-    """Format a period in the syntax of `PeriodType`, using days or a smaller unit."""
+def format_retention_period(period_ms: int) -> str:
+    """Format a retention period as the command line accepts it, such as ``90d``, using days or a smaller unit.
+
+    Format 0 as ``forever``.
+    """
     units = ((unit, ms) for unit, ms in _MS_PER_UNIT.items() if unit not in ("y", "w") and period_ms % ms == 0)
     unit, unit_ms = next(units, ("ms", 1))
     return f"{period_ms // unit_ms}{unit}" if period_ms else FOREVER
@@ -78,9 +81,9 @@ def show(connection: CommandConnection, project: str | None) -> None:
         if own.removed
         else ""
     )
-    gaps = _read_gaps(connection)
+    gaps = _fetch_time_gaps(connection)
     document = {"cluster": policy, "project": own if project else None, "time_gaps": gaps}
-    connection.show(document, ("OF", "KEPT"), rows, "\n".join(filter(None, (last, *map(_describe_gap, gaps)))))
+    connection.show(document, ("OF", "KEPT"), rows, "\n".join(filter(None, (last, *map(_describe_time_gap, gaps)))))
 
 
 @signing_command(retention, "An admin's key", epilog="Example: swoosh retention accept --key admin.pem")
@@ -95,7 +98,7 @@ def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) ->
     START is the time at which a gap begins, as `swoosh retention show` prints it. Without it, all gaps are meant, and
     you must confirm them.
     """
-    known = {format_timestamp(gap["start_ms"]): gap for gap in _read_gaps(connection)}
+    known = {format_timestamp(gap["start_ms"]): gap for gap in _fetch_time_gaps(connection)}
     if not known:
         exit_with_error("the log's time has no gap, so there is nothing to accept")
     if unknown := [start for start in starts if start not in known]:
@@ -106,28 +109,28 @@ def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) ->
         exit_with_error(f"--yes needs the gaps that you have checked: swoosh retention accept --yes {' '.join(known)}")
     gaps = [gap for start, gap in known.items() if start in starts or not starts]
     for gap in gaps:
-        print_message(_describe_gap(gap))
+        print_message(_describe_time_gap(gap))
     print_message(
         "Once this time counts, the records that are older than their period are removed. That cannot be undone."
     )
     if not yes:
         click.confirm("Has this time really passed?", abort=True, err=True)
-    return StepToSign(ACCEPTED, {"gaps": gaps})
+    return StepToSign(GAPS_ACCEPTED_TRANSITION, {"gaps": gaps})
 
 
-def _read_gaps(connection: CommandConnection) -> list[dict[str, int]]:
+def _fetch_time_gaps(connection: CommandConnection) -> list[dict[str, int]]:
     gaps: list[dict[str, int]] = connection.run_with_client(lambda client: client.health()).get("time_gaps", [])
     return gaps
 
 
-def _describe_gap(gap: dict[str, int]) -> str:
+def _describe_time_gap(gap: dict[str, int]) -> str:
     start_ms, end_ms = gap["start_ms"], gap["end_ms"]
     span = f"from {format_timestamp(start_ms)} to {format_timestamp(end_ms)}"
     return f"No leader has lived through the time {span} ({duration_text(end_ms - start_ms)})."
 
 
 @signing_command(retention, "An admin's key", epilog="Example: swoosh retention set 90d --key admin.pem")
-@click.argument("period", type=PeriodType())
+@click.argument("period", type=RetentionPeriodType())
 @click.option("--project", help="Only this project. Without it, all that have no period of their own.")
 @click.option(
     "--archive/--no-archive",
@@ -147,7 +150,8 @@ def set(
     _check_retention_settable(connection, project)
     if 0 < period < limits.RETENTION_MS_USUAL_MIN and not allow_short:
         exit_with_error(
-            f"{format_period(period)} is under a day, and a request that is retried after the period is applied again; "
+            f"{format_retention_period(period)} is under a day, "
+            "and a request that is retried after the period is applied again; "
             "name a longer period, or add --allow-short"
         )
     policy = RetentionPolicy(period, bool(period) and _should_archive(connection, archive))
@@ -176,7 +180,10 @@ def _check_retention_settable(connection: CommandConnection, project: str | None
 
 
 def _should_archive(connection: CommandConnection, wanted: bool | None) -> bool:
-    """Return whether the new policy uses an archive. ``wanted`` is None if the user did not say."""
+    """Return whether a new retention policy should archive records before it removes them.
+
+    ``wanted`` is the user's choice. If that is None, archive only if the nodes have an archive.
+    """
     has_archive = bool(connection.run_with_client(lambda client: client.health()).get("archive"))
     if wanted and not has_archive:
         print_message("The nodes have no archive, so nothing is removed until you set archive.path on each.")
@@ -188,7 +195,7 @@ def _confirm_retention(policy: RetentionPolicy, whose: str, yes: bool) -> None:
         return
     fate = "moved to the archive" if policy.archive else "deleted for good, without an archive"
     print_message(
-        f"In {whose}, records and finished tasks older than {format_period(policy.period_ms)} will be {fate}."
+        f"In {whose}, records and finished tasks older than {format_retention_period(policy.period_ms)} will be {fate}."
     )
     if not yes:
         click.confirm("Go on?", abort=True, err=True)
@@ -196,7 +203,7 @@ def _confirm_retention(policy: RetentionPolicy, whose: str, yes: bool) -> None:
 
 def _format_retention_policy(policy: RetentionPolicy) -> str:
     fate = ", then archived" if policy.archive else ", then deleted"
-    return format_period(policy.period_ms) + (fate if policy.period_ms else "")
+    return format_retention_period(policy.period_ms) + (fate if policy.period_ms else "")
 
 
 async def _fetch_cluster_retention(client: Client) -> RetentionPolicy:

@@ -24,7 +24,7 @@ from cluster.agents.policy.reports.report import build_need_entries, format_need
 from cluster.agents.policy.reports.result_text import REVIEW_MERGED_COMMAND
 from cluster.agents.policy.status.result import UntakenWorkSummary, format_submission_evidence, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
-    Approved,
+    ApprovedByCouncil,
     EndedWithQuestion,
     InReview,
     PlanProposed,
@@ -41,7 +41,13 @@ from cluster.agents.policy.views.source import BoardViewSource
 from cluster.agents.revert.request import revert_task
 from cluster.agents.take.outstanding import read_outstanding_work
 from cluster.cli.acting import perform_action
-from cluster.cli.board import now_ms, require_user_home, run_with_cluster, run_with_cluster_and_git, user_key_option
+from cluster.cli.board import (
+    now_ms,
+    require_user_repository,
+    run_with_cluster,
+    run_with_cluster_and_git,
+    user_key_option,
+)
 from cluster.cli.choices import PromptChoice, is_interactive, prompt_for_choice
 from cluster.cli.connection import CommandConnection, connection_options
 from cluster.cli.council_tasks import (
@@ -50,7 +56,7 @@ from cluster.cli.council_tasks import (
     has_council,
     print_project_status,
     read_council_tasks,
-    review_council,
+    review_council_tasks,
 )
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
@@ -101,11 +107,11 @@ def review(connection: CommandConnection, project: str, key: Key, merged: bool) 
         else run_with_cluster(connection, lambda client: read_council_tasks(client, project, limit=TASKS_PER_PAGE))
     )
     if council.total or (not merged and has_council(connection, project)):
-        review_council(connection, project, key, council.tasks)
+        review_council_tasks(connection, project, key, council.tasks)
         print_project_status(connection, project)
         if not run_with_cluster(connection, lambda client: Board(client, project).excerpt(each=1)).board.tasks:
             return
-    session = ReviewSession(connection, project, key, require_user_home("review"))
+    session = ReviewSession(connection, project, key, require_user_repository("review"))
     if merged:
         session.review_merged_tasks()
     else:
@@ -116,7 +122,7 @@ def review(connection: CommandConnection, project: str, key: Key, merged: bool) 
 class ReviewSession:
     """Carries out one run of ``swoosh review``.
 
-    It rereads the board for each task, since the agents keep working meanwhile.
+    The session rereads the board before it shows each task, since the agents keep working during the review.
     """
 
     connection: CommandConnection
@@ -133,7 +139,10 @@ class ReviewSession:
         return self.fetch_snapshot().board
 
     def review_waiting_tasks(self) -> None:
-        """Offer each task that the user can decide on once, and then list everything else that needs the user."""
+        """Prompt the user once about each task on which they can decide, such as a question or a submission.
+
+        Then list everything else that needs the user.
+        """
         offered: set[Hashable] = set()
         while True:
             source = build_view_source(self.home, self.project, self.fetch_snapshot(), now_ms())
@@ -143,7 +152,7 @@ class ReviewSession:
             if not new:
                 break
             offered.add(_build_prompt_key(new[0], tasks[new[0]]))
-            self._offer_task(new[0], needs.find_task_need(new[0]), source, more=len(new) - 1)
+            self._prompt_about_task(new[0], needs.find_task_need(new[0]), source, more=len(new) - 1)
         if waiting:
             print_message(f"You have skipped {', '.join(waiting)}.")
         print_message(
@@ -159,7 +168,9 @@ class ReviewSession:
             )
 
     def review_merged_tasks(self) -> None:
-        """Offer each merged task that the user has not taken, and then say how to take them."""
+        """Show each merged task that the user's branch lacks, and let the user keep it, revert it or ask for a
+        follow-up. Then print the command that takes the work onto the user's branch.
+        """
         result, has_asked = self._compute_untaken_result(self.fetch_snapshot()), False
         for number, name in enumerate(result.tasks, 1):
             rules, tasks = self.fetch_board()
@@ -191,9 +202,9 @@ class ReviewSession:
             return summarize_untaken_work(snapshot.board, None)
 
     def _review_merged_task(self, work: TaskCommitReader) -> bool:
-        """Show a merged task, and let the user keep or change it.
+        """Show the work of a merged task, and let the user keep it, revert it or ask for a follow-up task.
 
-        Return whether they requested a revert or a follow-up.
+        Return whether the user requested a revert or a follow-up.
         """
         _show_submission(work)
         while True:
@@ -212,7 +223,7 @@ class ReviewSession:
                         return True
                 case PromptChoice.FOLLOW_UP:
                     text = click.prompt("What should be done", default="", show_default=False)
-                    if text and self._perform_and_report(AddFollowUpTask(work.name, text)):
+                    if text and self._try_perform_action(AddFollowUpTask(work.name, text)):
                         return True
                 case _:
                     _show_submission(work)
@@ -231,7 +242,7 @@ class ReviewSession:
 
         return run_with_cluster_and_git(self.connection, go, self.key)
 
-    def _offer_task(self, name: str, need: Need | None, source: BoardViewSource, more: int) -> None:
+    def _prompt_about_task(self, name: str, need: Need | None, source: BoardViewSource, more: int) -> None:
         task, optional = source.board.tasks[name], "" if need else "an agent will review it; "
         click.secho(f"\n{name}: {to_one_line(task.title)} ({optional}{more} more waiting)", bold=True)
         match source.get_task_status(name):
@@ -266,12 +277,15 @@ class ReviewSession:
             ):  # both steps also undo newer work
                 print_message(f"Somebody has dealt with {name} meanwhile, so it is left as it is.")
                 return
-            if self._perform_and_report(action):
+            if self._try_perform_action(action):
                 return
 
     def review_plan(self, name: str, task: BoardTask, *ways_out: PromptChoice) -> bool:
-        """Let the user decide on the proposal for a goal. Return whether they have decided."""
-        return PlanReview(self.home, name, task, self.fetch_board, self._perform_and_report).prompt_for_verdict(
+        """Let the user accept, edit or reject the plan that an agent has proposed for the goal ``task``.
+
+        Return whether the user gave a verdict, rather than choosing one of ``ways_out``.
+        """
+        return PlanReview(self.home, name, task, self.fetch_board, self._try_perform_action).prompt_for_verdict(
             *ways_out
         )
 
@@ -283,7 +297,7 @@ class ReviewSession:
         reviews = list_earlier_reviews(task, task.commit, self.key.principal) if change else []
         choices = [
             *[PromptChoice.APPROVE] * bool(change or not task.commit),
-            *[PromptChoice.ALLOW_PUSH] * task.is_withheld,
+            *[PromptChoice.ALLOW_PUSH] * task.is_push_withheld,
             PromptChoice.REJECT,
             *[PromptChoice.DIFF] * bool(task.commit),
             *[PromptChoice.NEW] * bool(reviews),
@@ -293,10 +307,10 @@ class ReviewSession:
             choice := prompt_for_choice(work.name, *choices, PromptChoice.SKIP, PromptChoice.QUIT)
         ) != PromptChoice.SKIP:
             if choice == PromptChoice.APPROVE:
-                self._perform_and_report(ApproveSubmission(work.name, task.commit or task.evidence))
+                self._try_perform_action(ApproveSubmission(work.name, task.commit or task.evidence))
                 return
             if choice == PromptChoice.ALLOW_PUSH:
-                self._perform_and_report(AllowPush(work.name, task.commit))
+                self._try_perform_action(AllowPush(work.name, task.commit))
                 return
             if choice == PromptChoice.REJECT:
                 draft = self._request_changes(work, change, draft)
@@ -306,7 +320,11 @@ class ReviewSession:
                 _show_submission(work, reviews[0].commit if choice == PromptChoice.NEW else None)
 
     def _request_changes(self, work: TaskCommitReader, change: TaskDiff | None, draft: str | None) -> str | None:
-        """Let the user write a rejection, and send it. Return their draft if it was not sent."""
+        """Let the user write a request for changes to a submission in their editor, starting from any earlier
+        ``draft``, and send it.
+
+        Return None if the request was sent. Otherwise return the user's draft, so that they can continue it later.
+        """
         reply = run_async_command(_build_reply_template(work, change)) if change else EditorReview([])
         draft = draft or reply.initial_text
         while True:
@@ -324,7 +342,7 @@ class ReviewSession:
                 "Request these changes?", PromptChoice.SEND, PromptChoice.EDIT, PromptChoice.BACK
             )
             shown = work.task.commit or work.task.evidence
-            if choice == PromptChoice.SEND and self._perform_and_report(
+            if choice == PromptChoice.SEND and self._try_perform_action(
                 RejectSubmission.from_line_comments(work.name, shown, reason, comments)
             ):
                 return None
@@ -336,11 +354,11 @@ class ReviewSession:
         click.echo(replace_unprintable("\n".join(_format_question(task))))
         while prompt_for_choice(name, PromptChoice.ANSWER, PromptChoice.SKIP, PromptChoice.QUIT) == PromptChoice.ANSWER:
             typed = click.prompt("Your answer", default="", show_default=False).strip()
-            if typed and self._perform_and_report(build_answer_action(name, task, typed)):
+            if typed and self._try_perform_action(build_answer_action(name, task, typed)):
                 return
 
-    def _perform_and_report(self, action: BoardAction) -> bool:
-        """Perform an action, tell the user the outcome, and return whether it succeeded."""
+    def _try_perform_action(self, action: BoardAction) -> bool:
+        """Perform ``action`` on the board, tell the user the outcome, and return whether the action succeeded."""
         try:
             print_message(perform_action(self.connection, self.project, self.key, action).message)
         except ActionError as error:
@@ -351,24 +369,31 @@ class ReviewSession:
 
 
 def _list_waiting_tasks(board: BoardSnapshot, needs: BoardNeeds, user: str) -> list[str]:
-    """List the tasks that need the user, and then the work that agents would review.
+    """List the ids of the tasks to offer in `swoosh review`: first the tasks that need the user, and then the
+    submissions that agents would otherwise review.
 
-    Leave out work that the user has judged.
+    Leave out submissions that the principal ``user`` has already judged.
     """
     submitted = board.list_in_states(TaskState.DONE)
-    in_review = [name for name in submitted if not isinstance(derive_task_status(name, board), Approved)]
+    in_review = [name for name in submitted if not isinstance(derive_task_status(name, board), ApprovedByCouncil)]
     judged = {name for name in in_review if user in board.tasks[name].verdicts}
     urgent = [need.task for need in needs if need.task and need.actions and not need.subject]
     return [name for name in dict.fromkeys([*urgent, *in_review]) if name not in judged]
 
 
 def _build_prompt_key(name: str, task: BoardTask) -> Hashable:
-    """Return a key that distinguishes a task's successive questions, submissions and failures."""
+    """Return a key that changes whenever the task has a new question, submission or failure.
+
+    `swoosh review` uses the key to prompt the user only once for each such event.
+    """
     return name, task.claims, task.state, task.open_request.number if task.open_request else 0
 
 
 def _show_submission(work: TaskCommitReader, since: str | None = None) -> TaskDiff | None:
-    """Show the task and its submission in the pager. Return None if the submission cannot be read."""
+    """Show a task and the diff of its submission in the pager, and return the diff.
+
+    Return None if the submission cannot be read.
+    """
     try:
         change = run_async_command(read_task_diff(work, since))
     except (RepositoryError, OSError) as error:

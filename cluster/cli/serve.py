@@ -30,19 +30,19 @@ from cluster.config import Misconfigured, NodeConfig
 from cluster.http.app import build_public_app
 from cluster.http.connections import build_handler_factory
 from cluster.http.listener import HttpListener
-from cluster.http.members import MemberReports
+from cluster.http.members import MemberReportCollector
 from cluster.http.peer_app import build_peer_app
 from cluster.http.request import ListenerLimits
 from cluster.integrity import store_files
-from cluster.integrity.background import check_in_background, verify_checkpoint_in_background
+from cluster.integrity.background import check_snapshot_in_background, verify_checkpoint_in_background
 from cluster.network.outbound import PeerHttpClient
 from cluster.network.peer_port import PeerPort
 from cluster.node import integrations_setup, reload
 from cluster.node.address_book import AddressBook
 from cluster.node.identity import read_members
-from cluster.node.node import Node, create_installer
+from cluster.node.node import Node, create_snapshot_installer
 from cluster.node.parts import NodeDependencies
-from cluster.raft.install import finish_install
+from cluster.raft.install import finish_snapshot_install
 from cluster.raft.journal import Journal
 from cluster.raft.transport import PeerTransport
 from cluster.runtime import exits
@@ -52,16 +52,16 @@ from cluster.runtime.file_watch import FileWatch
 from cluster.runtime.process import catch_stop_signals, disable_core_dumps, raise_open_file_limit, tune_for_low_latency
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, tls
-from cluster.security.caller_certificate import CallerCertificate
+from cluster.security.caller_certificate import CallerCertificateReloader
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import NodeCertificateReloader, load_credentials_with_retry
-from cluster.security.tls import Credentials, PeerName
+from cluster.security.tls import NodeTlsCredentials, PeerName
 from cluster.shhh.scanner import Scanner
 from cluster.storage import disk_usage, layout
 from cluster.storage.history import History
-from cluster.storage.kv import Family, RocksKeyValue, StoreMissing, free_bytes
+from cluster.storage.kv import ColumnFamily, RocksKeyValue, StoreMissing, measure_free_bytes
 from cluster.storage.purge import DirectoryPurger
-from cluster.storage.snapshot_install import DirectoryInbox
+from cluster.storage.snapshot_install import DiskSnapshotInbox
 from cluster.storage.snapshots import DiskSnapshotStorage
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileWitness
@@ -76,7 +76,11 @@ if TYPE_CHECKING:
     from cluster.telemetry.traces import TransitionTracer
 
 REQUIRED_OPEN_FILES = 2 * ListenerLimits().connections
-"""This allows for all connections of callers, and as many again for peers, outside systems and the store's tables."""
+"""Is the limit on open files that a node needs.
+
+It allows for the maximum number of callers' connections, and for as many files again for peers, outside systems and the
+store's tables.
+"""
 
 STORE_SECONDS, STORE_PAUSE_SECONDS = 10.0, 0.25
 
@@ -117,7 +121,9 @@ def serve(path: Path | None, or_variables: bool, rejoin: bool, yes: bool) -> Non
     clock = config.create_system_clock()
     try:
         settings = (
-            single_node.load_or_create_config(clock, SystemEntropy()) if path is None else config.load_config(path)
+            single_node.load_or_create_single_node_config(clock, SystemEntropy())
+            if path is None
+            else config.load_config(path)
         )
         genesis, chart = settings.load_genesis(), config.packaged_chart()
         config.arm_failpoints()
@@ -149,7 +155,7 @@ def serve(path: Path | None, or_variables: bool, rejoin: bool, yes: bool) -> Non
 
 
 def _configure_redacted_logging(scanner: Scanner, node_id: str, clock: Clock) -> None:
-    """Write the log to standard error, redacted by the scanner's policy."""
+    """Configure the node's logging to write to standard error, with secrets redacted by ``scanner``."""
     logs.configure_logging(sys.stderr, clock, scanner.redact, node=node_id)
     exits.set_last_line_redactor(scanner.redact)
     exits.set_last_line_writer(logs.flush_logs_before_exit)
@@ -164,7 +170,9 @@ def iter_startup_warnings(settings: NodeConfig, genesis: Genesis) -> Iterator[st
 
 
 def check_startup_requirements(settings: NodeConfig, clock: Clock) -> None:
-    """Check everything that a node needs besides its store, so that no store is replaced for a node that cannot start.
+    """Check that the node's certificates, signing key and optional packages can be loaded.
+
+    This runs before `--rejoin` replaces a store, so that no store is replaced for a node that cannot start anyway.
 
     Raises:
         Misconfigured: Something is missing or damaged.
@@ -177,14 +185,19 @@ def check_startup_requirements(settings: NodeConfig, clock: Clock) -> None:
 
 
 def replace_store(settings: NodeConfig, genesis: Genesis, chart: Chart, *, confirmed: bool) -> None:
-    """Replace a store that cannot be used with a new one. A store that is already rejoining is left alone."""
+    """Set the node's store aside and create an empty store, for `swoosh serve --rejoin`.
+
+    Leave a store alone that is already rejoining the cluster.
+
+    Ask before replacing a healthy store, unless ``confirmed`` is set.
+    """
     if len(settings.members) == 1:
         reason = "a single node has no cluster to rejoin; make a new one from its store or a backup"
         exits.exit_fatally(ExitCode.MISCONFIGURED, reason, next="docs/backup.md#a-majority-is-lost")
     found = store_files.diagnose_store(settings)
-    if found.rejoining or (found.exit_code is None and store_files.is_installing(settings)):
+    if found.rejoining or (found.exit_code is None and store_files.is_snapshot_install_pending(settings)):
         return  # the process restarts itself with --rejoin to install a snapshot
-    if found.exit_code is not None and not found.replaceable:
+    if found.exit_code is not None and not found.is_replaceable:
         exits.exit_fatally(found.exit_code, found.reason, next=RUNBOOK_LINK)
     if not settings.data_dir.is_dir():
         reason = (
@@ -195,13 +208,13 @@ def replace_store(settings: NodeConfig, genesis: Genesis, chart: Chart, *, confi
     if found.exit_code is None and not confirmed:
         print_message(f"The store of {settings.node_id} can be opened. Reading all of it to check for damage.")
         found = store_files.diagnose_store(settings, chart)
-        if not found.replaceable:
+        if not found.is_replaceable:
             state = "is healthy" if found.exit_code is None else f"was not read to its end: {found.reason}"
             print_message(
                 f"The store of {settings.node_id} {state}. A new one cannot vote until an admin has accepted it."
             )
             click.confirm("Replace it?", abort=True, err=True)
-    aside = store_files.set_aside(settings)
+    aside = store_files.set_store_aside(settings)
     store_files.create_store(settings, genesis, chart, SystemEntropy(), rejoining=True)
     _log.warning("store replaced", was=found.reason, aside=[str(path) for path in aside])
 
@@ -223,10 +236,10 @@ async def run_node(
     caller_certificate = await load_credentials_with_retry(partial(settings.load_caller_certificate, clock), clock)
     accepting = tls.create_server_context(credentials)
     async with AsyncExitStack() as stack:
-        place = DirectoryInbox(settings.data_dir, verify_checkpoint_in_background)
+        place = DiskSnapshotInbox(settings.data_dir, verify_checkpoint_in_background)
         key = settings.load_node_key()
         traces = stack.enter_context(_open_trace_exporter(settings, key, clock))
-        stack.callback(store_files.give_to_owner, settings)
+        stack.callback(store_files.chown_store_files_to_owner, settings)
         kv, witness = await _open_store_with_retries(settings, place, clock)
         stack.callback(kv.close)
         stack.callback(witness.close)
@@ -235,13 +248,15 @@ async def run_node(
         addresses = AddressBook(settings)
         peers = PeerHttpClient(credentials, settings.cluster_id, addresses)
         stack.push_async_callback(peers.close)
-        if kv.get(Family.META, layout.DIVERGED) is not None:
+        if kv.get(ColumnFamily.META, layout.DIVERGENCE_KEY) is not None:
             journal = Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
             aside = [str(path) for path in store_files.set_snapshots_aside(settings)]
             _log.warning("this node's state contradicts the majority's; a peer's snapshot takes its place", aside=aside)
             with suppress(CorruptDataError):
                 addresses.update(read_members(Store(kv)))
-            await create_installer(settings, addresses.others, place, peers, clock).recover(journal.first_index)
+            await create_snapshot_installer(settings, addresses.others, place, peers, clock).recover(
+                journal.first_index
+            )
         sockets = integrations_setup.open_http_client(settings)
         stack.push_async_callback(sockets.close)
         transport = _build_peer_transport(settings, addresses, credentials, clock, entropy)
@@ -258,7 +273,7 @@ async def run_node(
             transport=transport,
             peers=peers,
             send=sockets.send,
-            free_bytes=partial(free_bytes, settings.data_dir),
+            free_bytes=partial(measure_free_bytes, settings.data_dir),
             measure_disk=partial(
                 disk_usage.measure_disk_usage,
                 kv,
@@ -266,22 +281,24 @@ async def run_node(
                 snapshots=settings.snapshots_path,
                 history=settings.history_path,
             ),
-            check_snapshot=partial(check_in_background, history=settings.history_path, limits=settings.history),
+            check_snapshot=partial(
+                check_snapshot_in_background, history=settings.history_path, limits=settings.history
+            ),
             history=_open_or_remove_history(settings),
             addresses=addresses,
-            certificate=_build_certificate_renewal(settings, credentials, clock),
+            certificate=_build_certificate_reloader(settings, credentials, clock),
             caller_certificate=caller_certificate,
         )
         node = Node(settings, genesis, chart, parts)
         _configure_redacted_logging(node.secret_check.scanner, settings.node_id, clock)  # it takes up a changed policy
-        _check_members(settings, node)
+        _check_configured_members(settings, node)
         if path is not None:
             node.watch_files(reload.watch_config(path, lambda: node.config, node.reconfigure, clock))
-        node.watch_files(_watch_signing_key(settings, node, clock))
+        node.watch_files(_build_signing_key_watch(settings, node, clock))
         if caller_certificate is not None:
             node.watch_files(caller_certificate.watch)
             node.health.warnings.append(caller_certificate.describe_problem)
-        member_reports = MemberReports(node, peers)
+        member_reports = MemberReportCollector(node, peers)
         _ = node.spawn(member_reports.run())
         node.plugins = [each.Plugin(node, member_reports, sockets, peers) for each in plugins.import_plugin_modules()]
         metrics = Metrics(node.machine.build)
@@ -306,8 +323,8 @@ async def run_node(
 
 @contextmanager
 def _open_trace_exporter(settings: NodeConfig, key: NodeKey, clock: Clock) -> Iterator[TransitionTracer | None]:
-    """Provide the exporter that reports accepted transitions as spans, or None if the configuration names no
-    collector.
+    """Yield the exporter that reports accepted transitions as OpenTelemetry spans, or None if the configuration
+    names no collector.
     """
     if not settings.file.traces.url:
         yield None
@@ -319,7 +336,10 @@ def _open_trace_exporter(settings: NodeConfig, key: NodeKey, clock: Clock) -> It
 
 
 def _import_tracing_module() -> ModuleType:
-    """Import the module that sends spans. It needs the extra ``otel``."""
+    """Import and return the module that sends OpenTelemetry spans.
+
+    Raise Misconfigured if the package extra ``otel`` is not installed.
+    """
     try:
         from cluster.telemetry import traces
     except ImportError:
@@ -330,7 +350,10 @@ def _import_tracing_module() -> ModuleType:
 
 
 def _open_or_remove_history(settings: NodeConfig) -> History | None:
-    """Open the history of proposals. If the node is configured to keep none, delete its history and return None."""
+    """Open the node's on-disk history of old proposals.
+
+    If the node is configured to keep no history, delete the history and return None.
+    """
     if settings.history.size:
         return History(settings.history_path)
     shutil.rmtree(settings.history_path, ignore_errors=True)
@@ -338,10 +361,11 @@ def _open_or_remove_history(settings: NodeConfig) -> History | None:
 
 
 async def _open_store_with_retries(
-    settings: NodeConfig, place: DirectoryInbox, clock: Clock
+    settings: NodeConfig, place: DiskSnapshotInbox, clock: Clock
 ) -> tuple[RocksKeyValue, FileWitness]:
-    """Open the store. Retry briefly while another process has it open, since the previous one may still be closing
-    it.
+    """Open the node's store and its witness file.
+
+    Retry briefly while another process has the store open, since the node's previous process may still be closing it.
     """
     until = clock.monotonic() + STORE_SECONDS
     while True:
@@ -354,13 +378,16 @@ async def _open_store_with_retries(
         await clock.sleep(STORE_PAUSE_SECONDS)
 
 
-def _open_store(settings: NodeConfig, place: DirectoryInbox) -> tuple[RocksKeyValue, FileWitness]:
-    """Open the store and its witness. If a downloaded snapshot is ready, it becomes the store first."""
-    store_files.check_access(settings)
+def _open_store(settings: NodeConfig, place: DiskSnapshotInbox) -> tuple[RocksKeyValue, FileWitness]:
+    """Open the node's store, and the witness file that records how far the store has synced.
+
+    If a downloaded snapshot is ready, first install that snapshot as the store.
+    """
+    store_files.exit_if_store_is_inaccessible(settings)
     try:
-        if place.ready_manifest() is not None:
+        if place.read_ready_manifest() is not None:
             with closing(FileWitness.open(settings.witness_path)) as witness:
-                finish_install(place, witness, cluster_id=settings.cluster_id, node=settings.node_id)
+                finish_snapshot_install(place, witness, cluster_id=settings.cluster_id, node=settings.node_id)
         return RocksKeyValue.open(settings.store_path), FileWitness.open(settings.witness_path)
     except StoreMissing as error:
         lost = settings.witness_path.exists()
@@ -374,7 +401,7 @@ def _open_store(settings: NodeConfig, place: DirectoryInbox) -> tuple[RocksKeyVa
 
 
 def _build_peer_transport(
-    settings: NodeConfig, addresses: AddressBook, credentials: Credentials, clock: Clock, entropy: Entropy
+    settings: NodeConfig, addresses: AddressBook, credentials: NodeTlsCredentials, clock: Clock, entropy: Entropy
 ) -> PeerTransport:
     return PeerTransport(
         me=PeerName(settings.node_id, settings.cluster_id),
@@ -385,15 +412,17 @@ def _build_peer_transport(
     )
 
 
-def _build_certificate_renewal(settings: NodeConfig, credentials: Credentials, clock: Clock) -> NodeCertificateReloader:
+def _build_certificate_reloader(
+    settings: NodeConfig, credentials: NodeTlsCredentials, clock: Clock
+) -> NodeCertificateReloader:
     files = tuple(
         settings.certificates / name for name in (certificates.AUTHORITY, certificates.NODE, config.TLS_KEY_FILE_NAME)
     )
     return NodeCertificateReloader(settings.load_peer_credentials, files, credentials, clock)
 
 
-def _watch_signing_key(settings: NodeConfig, node: Node, clock: Clock) -> FileWatch:
-    """Build a file watch that makes the node sign with a renewed key."""
+def _build_signing_key_watch(settings: NodeConfig, node: Node, clock: Clock) -> FileWatch:
+    """Build a file watch that reloads the node's signing key whenever the key's file changes."""
     return FileWatch(
         lambda: (settings.key_path,),
         lambda: node.set_signing_key(settings.load_node_key()),
@@ -402,10 +431,12 @@ def _watch_signing_key(settings: NodeConfig, node: Node, clock: Clock) -> FileWa
     )
 
 
-def _check_members(settings: NodeConfig, node: Node) -> None:
-    """Refuse a configuration that lacks a member's address, or that tries to resize the cluster.
+def _check_configured_members(settings: NodeConfig, node: Node) -> None:
+    """Exit if the node's configuration lacks a member's address, or lists a node that the store does not know, as an
+    attempt to resize the cluster would.
 
-    A new store knows only the members of the genesis, and around a change the file may list more or fewer nodes.
+    Skip the check for a rejoining node, whose new store knows only the members of the genesis. During and after a
+    change of members, the configuration may list joining or former members.
     """
     members = node.machine.registry.cluster.members
     if node.raft.rejoining or node.greetings.is_removed:
@@ -422,9 +453,12 @@ async def _open_public_port(
     settings: NodeConfig,
     clock: Clock,
     make_app: Callable[[ListenerLimits], web.Application],
-    certificate: CallerCertificate | None,
+    certificate: CallerCertificateReloader | None,
 ) -> AsyncIterator[HttpListener]:
-    """Open the port for callers. It opens before the node is ready, so that callers learn that it is still starting."""
+    """Open the node's HTTP port for callers during the block.
+
+    The port opens before the node is ready, so that callers learn that the node is still starting.
+    """
     limits = ListenerLimits()
     listener = HttpListener(make_app(limits), clock, limits)
     await _bind_or_exit(listener.start(*settings.http, certificate), settings.http)
@@ -440,7 +474,7 @@ async def _open_peer_port(
     context: tls.PeerPortTlsContext,
     node: Node,
     transport: PeerTransport,
-    member_reports: MemberReports,
+    member_reports: MemberReportCollector,
 ) -> AsyncIterator[None]:
     """Open the port for members, which carries the consensus stream and forwarded requests."""
     runner = web.AppRunner(build_peer_app(node, member_reports), handle_signals=False)

@@ -1,5 +1,5 @@
-"""Implements ``swoosh shim``, a reverse proxy for callers that send no keys, clocks and windows, and cannot be
-changed.
+"""Implements ``swoosh shim``, a reverse proxy that adds idempotency keys, clocks and window ids to the requests of
+callers that do not send them and cannot be changed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Implements ``swoosh simulate``, which runs small servers in place of outside systems, to try a cluster without them.
+"""Implements ``swoosh simulate``, which runs small servers in place of outside systems, to try a cluster without those
+systems.
 
-They are the programs in ``cluster/standins``, and those of plugins. The first three can also be started as
-``swoosh-kaching-sim``, ``swoosh-backbeat-sim`` and ``swoosh-agent-sim``.
+The simulators are the programs in ``cluster/standins``, and the simulators of plugins. Those in ``cluster/standins``
+can also be started as ``swoosh-kaching-sim``, ``swoosh-backbeat-sim`` and ``swoosh-agent-sim``.
 """
 
 from __future__ import annotations

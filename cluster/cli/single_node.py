@@ -1,13 +1,13 @@
-"""Sets up the one-node cluster that `swoosh serve` runs without a configuration file, from the variables of v1.0.0.
+"""Sets up the one-node cluster that `swoosh serve` runs without a configuration file, from the environment variables of
+v1.0.0.
 
-* ``SWOOSH_WAL_DIR/group-of-one/`` holds the result of `swoosh init --nodes 1`: one node and its store, keys and a
-  license.
-* ``SWOOSH_WAL_DIR/group-of-one.making/`` holds the same while the first start creates it.
-* ``SWOOSH_SNAPSHOT_DIR/`` holds its snapshots, and `group-of-one.id`, which names the cluster that they belong to.
+* ``SWOOSH_WAL_DIR/group-of-one/`` holds the result of `swoosh init --nodes 1`: one node, its store, keys and a license.
+* ``SWOOSH_WAL_DIR/group-of-one.making/`` holds those files while the first start creates them.
+* ``SWOOSH_SNAPSHOT_DIR/`` holds the node's snapshots, and `group-of-one.id`, which names their cluster.
 
 The node is created once, at the first start, when both directories are empty. A lost store is never created again: if
-the directories contain anything else, the node does not start, and leaves it untouched. The directory gets its final
-name atomically, so an interrupted first start leaves nothing in use.
+the directories contain other files, the node does not start, and leaves those files untouched. The node's directory
+gets its final name atomically, so an interrupted first start leaves no half-made node in use.
 """
 
 from __future__ import annotations
@@ -28,21 +28,26 @@ CLUSTER_FOLDER_NAME = "group-of-one"
 DRAFT_FOLDER_NAME = "group-of-one.making"
 CLUSTER_ID_FILE_NAME = "group-of-one.id"
 _NODE_NAME = "node-1"
-_FILE_SYSTEM_ENTRIES = frozenset({"lost+found"})
+_IGNORED_DIRECTORY_ENTRIES = frozenset({"lost+found"})
 
 
 class SingleNodeNotCreated(Exception):
-    """Signals that the node does not exist here, but may have existed before. The message says what was found."""
+    """Signals that the single node of `swoosh serve` does not exist and was not created, because its directories
+    hold other files or cannot be written. The message says what was found.
+    """
 
 
 class _SingleNodePlan(Plan):
-    """Describes a one-node cluster. Its peer port can be any free port, since there are no other members."""
+    """Describes how to create a one-node cluster.
+
+    The node's peer port can be any free port, since there are no other members.
+    """
 
     def addresses(self) -> dict[str, tuple[Address, Address]]:
         return {node: (http, (http[0], 0)) for node, (http, _) in super().addresses().items()}
 
 
-def load_or_create_config(clock: Clock, entropy: Entropy) -> NodeConfig:
+def load_or_create_single_node_config(clock: Clock, entropy: Entropy) -> NodeConfig:
     """Return the configuration of the single node, creating the node at the first start.
 
     Raises:
@@ -54,7 +59,7 @@ def load_or_create_config(clock: Clock, entropy: Entropy) -> NodeConfig:
     try:
         made_now = not home.exists()
         if made_now:
-            _check_first_start(asked)
+            _require_empty_directories(asked)
             _create_single_node(asked, clock, entropy)
         found = config.load_single_node_config(home / _NODE_NAME / "swoosh.toml", asked)
         _write_cluster_id_file(asked, found.cluster_id)
@@ -73,16 +78,16 @@ def _iter_startup_notices(asked: SingleNodeOptions, home: Path, found: NodeConfi
         yield "SWOOSH_INSECURE_SIGNERS=1 is ignored: this cluster was made without it, and takes signed proposals only"
 
 
-def _check_first_start(asked: SingleNodeOptions) -> None:
-    """Check that the directories contain nothing that a node may have left behind.
+def _require_empty_directories(asked: SingleNodeOptions) -> None:
+    """Check that the data and snapshot directories contain no file that an earlier node may have left behind.
 
     Raises:
-        SingleNodeNotCreated: They contain such a file.
+        SingleNodeNotCreated: A directory contains such a file.
         OSError: A directory cannot be read.
     """
     known = {asked.data / DRAFT_FOLDER_NAME, asked.data, asked.snapshots}
     found = [entry for place in (asked.data, asked.snapshots) for entry in _list_directory_entries(place)]
-    strange = [entry for entry in found if entry not in known and entry.name not in _FILE_SYSTEM_ENTRIES]
+    strange = [entry for entry in found if entry not in known and entry.name not in _IGNORED_DIRECTORY_ENTRIES]
     if strange:
         raise SingleNodeNotCreated(
             f"{asked.data / CLUSTER_FOLDER_NAME} is not there, but {strange[0]} is. If a node ran here, "
@@ -110,8 +115,9 @@ def _create_single_node(asked: SingleNodeOptions, clock: Clock, entropy: Entropy
 
 
 def _write_cluster_id_file(asked: SingleNodeOptions, cluster_id: str) -> None:
-    """Write the cluster id next to the snapshots. If the data directory is ever empty at a start, this file shows that
-    a store was lost.
+    """Write ``cluster_id`` to a file in the snapshot directory, unless that file exists.
+
+    If the data directory is empty at a later start, the file shows that a store was lost.
     """
     mark = asked.snapshots / CLUSTER_ID_FILE_NAME
     if not mark.exists():

@@ -1,7 +1,8 @@
 """Implements ``swoosh snapshot``, which takes snapshots, writes them to backup files, and lists them.
 
-A node keeps its newest snapshots in its own data directory (``snapshots/<index>``). A backup is one of them in a file
-(cluster/storage/backup.py). ``swoosh init --from-snapshot`` makes a new cluster from it. No node ever goes back to one.
+A node keeps its newest snapshots in its own data directory (``snapshots/<index>``). A backup is a snapshot that is
+packed into one file (cluster/storage/backup.py). ``swoosh init --from-snapshot`` makes a new cluster from a backup. An
+existing node is never restored to a backup.
 """
 
 from __future__ import annotations
@@ -27,19 +28,22 @@ from cluster.cli.project_options import key_option
 from cluster.runtime.clock import SystemClock
 from cluster.storage import backup
 from cluster.storage.backup import BackupContents
-from cluster.storage.snapshots import MANIFEST_NAME, MIN_INTERVAL_SECONDS, read_manifest
+from cluster.storage.snapshots import MANIFEST_FILE_NAME, MIN_INTERVAL_SECONDS, read_manifest
 from swoosh.client import Client, Key, answers
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, build_http_reply
 from swoosh.errors import CorruptDataError
 
 POLL_INTERVAL_SECONDS = 0.5
 SNAPSHOT_TIMEOUT_SECONDS = 10 * MIN_INTERVAL_SECONDS
-"""The command waits this long for the node's next snapshot.
+"""Is the time that `swoosh snapshot save` waits for the node to complete the requested snapshot.
 
-A slow disk, or a copy to another file system, takes a while.
+The time is long, because a slow disk, or a copy to another file system, takes a while.
 """
 DOWNLOAD_IDLE_TIMEOUT_SECONDS = 600.0
-"""This is long because the node reads every new file once before it sends the first byte."""
+"""Is the time without data after which the download of a backup fails.
+
+It is long, because the node reads every new file of the snapshot once before it sends the first byte.
+"""
 DOWNLOAD_CHUNK_BYTES = 1 << 20
 SNAPSHOT_COLUMNS = ("NODE", "INDEX", "TERM", "HLC", "CLUSTER-HASH")
 
@@ -73,7 +77,7 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
         if keep:
             raise click.UsageError("--keep needs a directory for the backups, such as backups/")
         listing = connection.run_with_client(lambda client: _request_snapshot(connection, client, wait=wait), key)
-        _print_listings(connection, listing, [listing])
+        _print_snapshot_listings(connection, listing, [listing])
         return
     place = Path(file)
     if file.endswith("/"):
@@ -82,7 +86,7 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
     if keep and not place.is_dir():
         raise click.UsageError(f"--keep needs a directory, and {file} is none. To create it, write {file}/")
     written = run_async_command(_save_backup(connection, key, place))
-    contents = backup.read_contents(written)
+    contents = backup.read_backup_contents(written)
     if keep:
         for old in backup.prune_backups(place, contents.cluster_id, keep):
             print_message(f"removed {old}")
@@ -90,9 +94,9 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
 
 
 async def _request_snapshot(connection: CommandConnection, client: Client, *, wait: bool = True) -> SnapshotListing:
-    """Request a snapshot, and return the node's list of snapshots.
+    """Ask the node at the first endpoint to take a snapshot, and return that node's list of snapshots.
 
-    With ``wait``, return only once the new one is complete.
+    With ``wait``, return only once the new snapshot is complete.
     """
     endpoint, clock = connection.endpoints[0], SystemClock()
     deadline = clock.monotonic() + max(SNAPSHOT_TIMEOUT_SECONDS, connection.timeout)
@@ -123,7 +127,7 @@ async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> P
         listing = await _request_snapshot(connection, client)
         if file.is_dir():
             cluster_id = (await client.health())["cluster_id"]
-            file = backup.backup_path(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])
+            file = backup.build_backup_path(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])
             if file.exists():
                 print_message("Nothing has changed since the last backup.")
                 return file
@@ -146,7 +150,7 @@ async def download_backup(url: str, order: bytes, file: Path) -> None:
                 )  # raises what the node refused
             with (
                 exit_on_storage_error(),
-                backup.open_for_writing(file) as archive,
+                backup.open_backup_for_writing(file) as archive,
                 show_transfer_progress(file.name, answer.content_length) as advance,
             ):
                 async for piece in answer.content.iter_chunked(DOWNLOAD_CHUNK_BYTES):
@@ -181,12 +185,12 @@ def list_snapshots(connection: CommandConnection, directory: Path | None) -> Non
     backups in it. You can also name a single backup.
     """
     if directory is not None:
-        listings = list(_read_listings_at(directory))
+        listings = list(_read_local_snapshot_listings(directory))
     else:
         listings = [
             run_async_command(_fetch_snapshot_listing(connection, endpoint)) for endpoint in connection.endpoints
         ]
-    _print_listings(connection, listings, listings)
+    _print_snapshot_listings(connection, listings, listings)
 
 
 add_unsupported_command(
@@ -207,16 +211,22 @@ async def _fetch_snapshot_listing(connection: CommandConnection, endpoint: str) 
         return listing
 
 
-def _read_listings_at(path: Path) -> Iterator[SnapshotListing]:
-    """Yield one listing for each backup at ``path``, and one for all snapshots if it is a directory."""
+def _read_local_snapshot_listings(path: Path) -> Iterator[SnapshotListing]:
+    """Yield a snapshot listing for each backup file at or in ``path``.
+
+    If ``path`` is a directory, also yield one listing of all the snapshots in it.
+    """
     inside = [path, *sorted(path.iterdir())] if path.is_dir() else [path]
     found = []
     for each in inside:
         try:
-            if (each / MANIFEST_NAME).exists():
+            if (each / MANIFEST_FILE_NAME).exists():
                 found.append(msgspec.to_builtins(read_manifest(each)))
             elif each.is_file():
-                yield {"node": str(each), "snapshots": [msgspec.to_builtins(backup.read_contents(each).offer.manifest)]}
+                yield {
+                    "node": str(each),
+                    "snapshots": [msgspec.to_builtins(backup.read_backup_contents(each).offer.manifest)],
+                }
         except (CorruptDataError, OSError) as error:
             print_message(str(error) if each.is_file() else f"{each}: {error}")
     if path.is_dir():
@@ -238,7 +248,7 @@ def _print_backup(file: Path, contents: BackupContents) -> None:
     print_table(("BACKUP", str(file)), rows.items())
 
 
-def _print_listings(connection: CommandConnection, document: Any, listings: list[SnapshotListing]) -> None:
+def _print_snapshot_listings(connection: CommandConnection, document: Any, listings: list[SnapshotListing]) -> None:
     rows = [
         (
             listing["node"],

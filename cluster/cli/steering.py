@@ -1,5 +1,5 @@
-"""Implements the commands that steer the agents: those of ``swoosh task``, and ``swoosh pause`` and ``swoosh
-resume``.
+"""Implements the commands with which a person steers the agents: ``swoosh pause``, ``swoosh resume``, and
+subcommands of ``swoosh task`` such as ``answer``, ``stop`` and ``retry``.
 """
 
 from __future__ import annotations
@@ -158,9 +158,9 @@ def drop(connection: CommandConnection, project: str, key: Key, task: str, reaso
 
 
 def ask_about_dependents(task: str, board: BoardSnapshot) -> DependentsHandling | None:
-    """Ask the user what should happen to the tasks that wait for one that they drop.
+    """Ask the user what should happen to the tasks that depend on ``task``, which the user is about to drop.
 
-    Return None if they would rather keep it.
+    Return the user's choice, or None if the user decides not to drop ``task``. Do not ask if no task depends on it.
     """
     if not (waiting := list_all_waiting_dependents(task, board.tasks)):
         return DependentsHandling.CONTINUE
@@ -173,8 +173,11 @@ def ask_about_dependents(task: str, board: BoardSnapshot) -> DependentsHandling 
     return offered.get(prompt_for_choice("What should happen to them?", *offered, PromptChoice.BACK))
 
 
-def hint_options(command: CommandFunction) -> CommandFunction:
-    """Add the options that say when a task should begin, which agent should take it, and when it is done."""
+def task_hint_options(command: CommandFunction) -> CommandFunction:
+    """Add the options --priority, --label, --file and --acceptance to ``command``.
+
+    They say when a task should begin, which agent should take it, and when it is done.
+    """
     for option in (
         click.option(
             "--acceptance",
@@ -204,10 +207,13 @@ def hint_options(command: CommandFunction) -> CommandFunction:
     return command
 
 
-def collect_hint_fields(
+def collect_task_hint_fields(
     priority: int | None, labels: tuple[str, ...], files: tuple[str, ...], acceptance: str | None
 ) -> dict[str, Any]:
-    """Convert the given ``hint_options`` to the fields of a task."""
+    """Convert the values of --priority, --label, --file and --acceptance to the fields of a task.
+
+    Leave out the options that the user has not given.
+    """
     found: dict[str, Any] = {} if priority is None else {"priority": priority}
     if acceptance is not None:
         found["acceptance"] = acceptance.strip()
@@ -223,7 +229,7 @@ def collect_hint_fields(
 @task_argument
 @click.option("--title", help="The new title.")
 @click.option("--text", help="The new text, in Markdown. With -, it is read from standard input.")
-@hint_options
+@task_hint_options
 @project_option
 @user_key_option
 @connection_options
@@ -245,7 +251,7 @@ def edit(
     while the task is open or stuck, so stop a task that an agent works on first. Labels and files replace the earlier
     ones.
     """
-    revision = collect_hint_fields(priority, labels, files, acceptance)
+    revision = collect_task_hint_fields(priority, labels, files, acceptance)
     if text == "-":
         text = sys.stdin.read().strip()
     uses_editor = title is None and text is None and not revision
@@ -268,8 +274,9 @@ def edit(
 
 
 def _edit_task_in_editor(name: str, task: BoardTask) -> tuple[str, str]:
-    """Let the user edit a task's title and text, and return both. The first line is the title, as in a commit
-    message.
+    """Let the user edit a task's title and text in their editor, and return both.
+
+    The first line of the edited file is the title, as in a commit message.
     """
     if task.state not in (TaskState.OPEN, TaskState.STUCK):
         exit_with_error(f"task {name} is {task.state}; only an open or stuck task can be edited")

@@ -12,7 +12,10 @@ from swoosh.outcome import Code
 
 
 async def submit_proposal(client: Client, transition: str, *, project: str, **content: Any) -> Outcome:
-    """Send a proposal with ``client.propose``. If the user interrupts it, return an unknown outcome with its key."""
+    """Send a proposal with ``client.propose``, and return its outcome.
+
+    If the user interrupts the request, return an unknown outcome with the proposal's idempotency key.
+    """
     key = content.pop("idem_key", None) or client.new_key(project, transition)
     try:
         outcome = await client.propose(transition, project=project, idem_key=key, **content)
@@ -24,7 +27,10 @@ async def submit_proposal(client: Client, transition: str, *, project: str, **co
 
 
 async def _add_cluster_id_to_refusal(client: Client, refused: Refused) -> Refused:
-    """Add the responding cluster's id to a refusal, since the signer may be known to another cluster."""
+    """Return the refusal ``refused`` with the responding cluster's id added to its reasons.
+
+    If the signer was unknown, this helps the user notice that they have contacted the wrong cluster.
+    """
     try:
         cluster_id = (await client.health())["cluster_id"]
     except ClientError:

@@ -1,4 +1,7 @@
-"""Prints a run of `swoosh up`: plain lines, and on a terminal a live summary of agents and tasks below them."""
+"""Prints the progress of `swoosh up` as plain lines.
+
+On a terminal, it also draws a live summary of agents and tasks below those lines.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ from cluster.agents.policy.reports.report import (
     build_need_entries,
     count_tasks_by_state,
     format_state_counts,
-    list_approved,
+    list_council_approved_tasks,
     list_unchanged_tasks,
 )
 from cluster.agents.policy.status.task_wording import describe_todays_usage
@@ -81,7 +84,7 @@ class TerminalDisplay:
             self.has_left = True
 
     def close(self) -> None:
-        """Remove the summary."""
+        """Remove the live summary from the terminal."""
         live, self._live = self._live, None
         if live:
             with suppress(Exception):
@@ -91,10 +94,10 @@ class TerminalDisplay:
 def render_live_summary(
     record: RunRecord, agents: Sequence[AgentStatus], now: float, height: int, now_ms: int
 ) -> Group:
-    """Render the agents' activities, the task counts, today's usage, and the items that need the user, in about half of
-    ``height``.
+    """Render the live summary of `swoosh up`: the agents' activities, the task counts, today's usage, and the items
+    that need the user. Use about half of the terminal's ``height``.
 
-    ``now`` is a reading of the monotonic clock, and ``now_ms`` is one of the wall clock.
+    ``now`` is the time on the monotonic clock in seconds, and ``now_ms`` is the Unix time in milliseconds.
     """
     busy_first = sorted(agents, key=lambda each: each.activity not in _ACTIVITY_COLORS)
     shown = {each.agent for each in busy_first[: max(2, height // 2 - MAX_NEEDS_SHOWN)]}
@@ -112,7 +115,7 @@ def render_live_summary(
         count_tasks_by_state(record.tasks),
         len(find_planned_goals(record.board)),
         len(list_unchanged_tasks(record.board)),
-        len(list_approved(record.board)),
+        len(list_council_approved_tasks(record.board)),
     )
     if record.council:
         lines.append(Text(summarize_council(record.council), "bold"))

@@ -15,13 +15,13 @@ from cluster.agents.local.records import load_run_record
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.receipts.format import ReceiptIdentity
 from cluster.agents.receipts.registry import IdentityCache
-from cluster.agents.receipts.writing import certificate_chain
+from cluster.agents.receipts.writing import build_certificate_chain
 from cluster.agents.take.destination import CheckoutUnfinished
 from cluster.agents.take.taker import TakeCheckState, TakeOptions, Taker, TakeResult
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.cli.agent import check_timeout_option
-from cluster.cli.board import require_user_home, run_with_cluster, user_key_option
+from cluster.cli.board import require_user_repository, run_with_cluster, user_key_option
 from cluster.cli.completion import complete_task_id
 from cluster.cli.connection import CommandConnection, connection_options
 from cluster.cli.errors import run_async_command
@@ -82,7 +82,7 @@ def take(
     """
     if branch is not None and not branch:
         raise click.BadParameter("the name is empty", param_hint="--branch")
-    home = require_user_home("take")
+    home = require_user_repository("take")
     request = TakeOptions(
         tasks, branch, dry_run=dry_run, again=again, signoff=signoff, sign=sign, may_prompt=sys.stdin.isatty(),
         runs_hooks=not no_verify, runs_check=not no_check, check_seconds=check_timeout,
@@ -91,7 +91,7 @@ def take(
     async def read(client: Client) -> tuple[BoardSnapshot, MergeQueue, tuple[ReceiptIdentity, ...]]:
         registry = IdentityCache(client)
         await registry.refresh()
-        return *await Board(client, project).read_with_queue(), certificate_chain(key.principal, registry)
+        return *await Board(client, project).read_with_queue(), build_certificate_chain(key.principal, registry)
 
     async def go(board: BoardSnapshot, queue: MergeQueue, signer: tuple[ReceiptIdentity, ...]) -> TakeResult:
         mode = await choose_sandbox_mode(

@@ -13,7 +13,7 @@ from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list
 from cluster.cli.board import (
     OLD_STATECHART_MESSAGE,
     does_chart_record_merges,
-    require_user_home,
+    require_user_repository,
     run_with_cluster_and_git,
 )
 from cluster.cli.connection import CommandConnection, connection_options
@@ -59,7 +59,7 @@ def reset(connection: CommandConnection, project: str, key: Key, revision: str |
     from cluster.agents.target_branch.policy.reset import describe_reset
     from cluster.agents.target_branch.reset import TargetResetter
 
-    home = require_user_home("target reset")
+    home = require_user_repository("target reset")
 
     async def plan(client: Client) -> tuple[TargetResetter, ResetPlan | None]:
         board, queue = await Board(client, project).read_with_queue()
@@ -80,7 +80,9 @@ def reset(connection: CommandConnection, project: str, key: Key, revision: str |
         print_message(f"Nothing was changed, since the target would lose nothing that your own branch lacks.{advice}")
     else:
         _confirm_or_exit("Discard this work?", yes=yes)
-        run_with_cluster_and_git(connection, lambda client: resetter.carry_out(planned, Board(client, project)), key)
+        run_with_cluster_and_git(
+            connection, lambda client: resetter.carry_out_reset(planned, Board(client, project)), key
+        )
         print_message(f"{planned.branch} is reset to {planned.commit.id[:SHORT_COMMIT_DIGITS]}.")
         take = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
         for branch in planned.backups:
@@ -109,28 +111,30 @@ def rebuild(connection: CommandConnection, project: str, key: Key, names: tuple[
     """
     from cluster.agents.following.policy import texts
     from cluster.agents.following.rebuild_request import RebuildRequestResult, request_rebuild
-    from cluster.agents.take.untaken import open_for_comparison
+    from cluster.agents.take.untaken import open_repository_for_comparison
 
     choices = [each for each in RebuildChoice if flags[each]]
     if len(choices) > 1 or (names and not choices):
         raise click.UsageError("give one of --keep, --taken, --redo and --drop; for another, run the command again")
-    home, choice = require_user_home("target rebuild"), next(iter(choices), None)
+    home, choice = require_user_repository("target rebuild"), next(iter(choices), None)
 
     async def request(client: Client) -> RebuildRequestResult:
-        async with open_for_comparison(home) as repository:
+        async with open_repository_for_comparison(home) as repository:
             return await request_rebuild(Board(client, project), repository, choice, names)
 
     seen, answered, in_doubt = run_with_cluster_and_git(connection, request, key)
     if choice:
         print_message(f"{_REBUILD_CHOICE_LABELS[choice]}: {texts.format_work_names(answered)}.")
     if in_doubt:
-        print_message(format_full_warning(texts.work_in_doubt_warning(seen, in_doubt)))
+        print_message(format_full_warning(texts.build_work_in_doubt_warning(seen, in_doubt)))
     else:
         when = "once it has passed the check" if home.is_up else "when `swoosh up` or a helper runs"
         print_message(f"{seen.branch} is rebuilt on {seen.rules.base} {when}.")
     if connection.is_json_output:
         lists = {"answered": answered, "in_doubt": in_doubt}
-        print_json({"target": seen.branch} | {name: list(map(texts.work_name, work)) for name, work in lists.items()})
+        print_json(
+            {"target": seen.branch} | {name: list(map(texts.format_work_name, work)) for name, work in lists.items()}
+        )
 
 
 @target.command(epilog="Example: swoosh target prune")
@@ -145,12 +149,12 @@ def prune(connection: CommandConnection, project: str, key: Key, yes: bool) -> N
     lists them, and asks first. The work on unfinished tasks stays.
     """
     from cluster.agents.following.prune import OldHistory, delete_old_history, find_old_history
-    from cluster.agents.take.untaken import open_for_comparison
+    from cluster.agents.take.untaken import open_repository_for_comparison
 
-    home = require_user_home("target prune")
+    home = require_user_repository("target prune")
 
     async def find(client: Client) -> OldHistory:
-        async with open_for_comparison(home) as repository:
+        async with open_repository_for_comparison(home) as repository:
             return await find_old_history(home, repository, *await Board(client, project).read_with_queue())
 
     async def delete(client: Client) -> None:

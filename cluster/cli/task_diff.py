@@ -13,7 +13,7 @@ from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.cli.board import find_current_home, run_with_cluster, task_argument
 from cluster.cli.connection import CommandConnection, connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.forge_options import use_known_forge
+from cluster.cli.forge_options import connect_to_known_forge
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import project_option
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class TaskDiff(NamedTuple):
-    """Holds a comparison, with its changed files and its exact patch."""
+    """Holds the diff of the work on a task: the compared commits, the changed files, and the exact patch."""
 
     comparison: WorkComparison
     files: list[ChangedFile]
@@ -49,16 +49,19 @@ class TaskDiff(NamedTuple):
 
 
 async def read_task_diff(work: TaskCommitReader, since: str | None = None, *, as_text: bool = False) -> TaskDiff:
-    """Read the diff of the latest work on a task.
+    """Read the diff of the latest work on a task. With ``since``, read only the changes since that reviewed commit.
 
     Raises:
-        RepositoryError: There is no such work, or it cannot be read.
+        RepositoryError: The task has no work, or the work cannot be read.
     """
     return await read_comparison_diff(work.home, await work.build_comparison(since=since), as_text=as_text)
 
 
 async def read_comparison_diff(home: Home, comparison: WorkComparison, *, as_text: bool = False) -> TaskDiff:
-    """Read the changed files and the patch of a comparison. Raise ``RepositoryError`` if they cannot be read."""
+    """Read the changed files and the patch between the two commits that ``comparison`` names.
+
+    Raise ``RepositoryError`` if they cannot be read.
+    """
     from cluster.agents.changes.files import read_changed_files
     from cluster.agents.changes.isolated import open_isolated_repository
     from cluster.agents.changes.patch import read_exact_patch
@@ -98,7 +101,7 @@ def diff(
     home = find_current_home()
     if home is None:
         exit_with_error("`swoosh task diff` needs the project's git repository; run it there")
-    run_async_command(use_known_forge(home))
+    run_async_command(connect_to_known_forge(home))
     board = run_with_cluster(connection, lambda client: Board(client, project).excerpt(task)).board
     found = board.tasks.get(task)
     if found is None:
@@ -125,7 +128,9 @@ def print_task_diff(change: TaskDiff, *, as_json: bool, stat: bool = False, raw:
 
 
 def _read_user_principal(home: Home) -> str | None:
-    """Return the principal of the repository's key, if it has one."""
+    """Return the public key (principal) of the signing key in the repository ``home``, or None if the repository
+    has no key.
+    """
     try:
         return home.key().principal
     except (OSError, ValueError):

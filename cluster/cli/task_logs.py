@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from cluster.agents.home import Home
-from cluster.cli.board import require_user_home, run_with_cluster, task_argument
+from cluster.cli.board import require_user_repository, run_with_cluster, task_argument
 from cluster.cli.connection import CommandConnection, connection_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import project_option
@@ -53,7 +53,7 @@ def logs(
     """
     from cluster.agents.transcripts import files
 
-    home = require_user_home("task logs")
+    home = require_user_repository("task logs")
     if not files.is_valid_transcript_name(files.build_transcript_name(task, 1, reviewer)):
         exit_with_error(
             "no task or reviewer can have this name; `swoosh task show TASK` lists the attempts and reviews"
@@ -80,7 +80,9 @@ def logs(
 
 
 class _TranscriptPrinter:
-    """Prints the entries that were added to a transcript since the last call."""
+    """Prints the transcript of an attempt at a task incrementally, by remembering how much of the transcript it has
+    already printed.
+    """
 
     def __init__(self, home: Home, task: str, reviewer: str | None, *, full: bool, as_json: bool) -> None:
         from cluster.agents.transcripts.text import TranscriptFormatter
@@ -93,7 +95,10 @@ class _TranscriptPrinter:
         return self.home.folder / "logs"
 
     def print_new_entries(self, attempt: int) -> bool:
-        """Print the new entries of this attempt's transcript. Return whether the transcript exists."""
+        """Print the entries of the transcript of attempt number ``attempt`` that have not been printed yet.
+
+        Return whether the transcript exists.
+        """
         from cluster.agents.transcripts import files, reader
 
         with reader.open_transcript(
@@ -146,7 +151,8 @@ async def _print_transcript(
         )  # after the board, so that no end is missed
         why = "" if is_there else explain_missing_transcript(printer.home, task, number, printer.reviewer)
         if not follow or not (
-            _may_still_begin(task, number, printer.reviewer) or is_attempt_running(task, number, printer.reviewer)
+            _may_attempt_still_begin(task, number, printer.reviewer)
+            or is_attempt_running(task, number, printer.reviewer)
         ):
             return exit_with_error(why) if why else None
         if why and why != last_reason:
@@ -156,7 +162,10 @@ async def _print_transcript(
         task = await read()
 
 
-def _may_still_begin(task: BoardTask, number: int, reviewer: str | None) -> bool:
-    """Return whether an attempt or its review may still begin."""
+def _may_attempt_still_begin(task: BoardTask, number: int, reviewer: str | None) -> bool:
+    """Return whether attempt ``number`` at the task has not begun yet, but still may.
+
+    If ``reviewer`` is given, answer that question for the review of the attempt.
+    """
     is_before_review = reviewer is not None and (task.state, task.claims) == (TaskState.CLAIMED, number)
     return not task.is_finished and (number > task.claims or is_before_review)

@@ -11,7 +11,7 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from cluster.agents.actions.tasks import AddFollowUpTask, AddTask
+from cluster.agents.actions.tasks import AddFollowUpTask, AddTaskAction
 from cluster.agents.home import Home
 from cluster.agents.policy.plans import goals
 from cluster.agents.policy.reports import task_list
@@ -26,7 +26,7 @@ from cluster.cli.acting import perform_action_or_exit
 from cluster.cli.board import (
     find_current_home,
     now_ms,
-    require_user_home,
+    require_user_repository,
     run_with_cluster,
     run_with_cluster_and_git,
     task_argument,
@@ -114,7 +114,11 @@ def tasks(connection: CommandConnection, project: str, everything: bool) -> None
 def _build_view_source(
     connection: CommandConnection, project: str, snapshot: FullBoardSnapshot, now: int
 ) -> BoardViewSource:
-    """Combine the board with the local records of `swoosh up`, if the board belongs to the current repository."""
+    """Build the data from which views of the board are rendered.
+
+    If the board belongs to the current repository, combine the board's ``snapshot`` with the local records of `swoosh
+    up`.
+    """
     from cluster.agents.local.records import build_view_source
 
     home = connection.own_nodes.home if connection.own_nodes else find_current_home()
@@ -188,23 +192,27 @@ def show(connection: CommandConnection, project: str, task: str) -> None:
 
 
 def _format_attempts(name: str, task: BoardTask, home: Home | None) -> list[str]:
-    """Format each attempt that the board records, and the running one, with the paths of their transcripts."""
+    """Return the lines that describe each of the task's recorded attempts and any running attempt, with the paths
+    of their transcripts.
+    """
     lines = []
     for attempt in task.attempts or ():
         lines.append(task_wording.format_attempt_line(attempt))
         reviewer = f".{to_one_line(attempt.agent)}" if attempt.role == AttemptRole.REVIEW else ""
         file_name = f"{name}.{attempt.number}{reviewer}.log"
-        if path := _find_transcript(home, file_name):
+        if path := _find_transcript_path(home, file_name):
             lines.append(f"  transcript: {path}")
         elif attempt.transcript:
             lines.append(f"  transcript: .git/swoosh/logs/{file_name} in the repository where the agent ran")
-    if task.state == TaskState.CLAIMED and (path := _find_transcript(home, f"{name}.{task.claims}.log")):
+    if task.state == TaskState.CLAIMED and (path := _find_transcript_path(home, f"{name}.{task.claims}.log")):
         lines += [f"Attempt {task.claims} by {to_one_line(task.agent)}: running", f"  transcript: {path}"]
     return lines
 
 
-def _find_transcript(home: Home | None, file_name: str) -> Path | None:
-    """Return the path of a transcript, if this repository has it."""
+def _find_transcript_path(home: Home | None, file_name: str) -> Path | None:
+    """Return the path of the transcript ``file_name`` in the repository ``home``, or None if the repository does
+    not have that file.
+    """
     path = home.folder / "logs" / file_name if home else None
     return path if path and os.path.isfile(path) else None
 
@@ -227,7 +235,7 @@ def _find_transcript(home: Home | None, file_name: str) -> Path | None:
     help="Add the open items of this plan (a file or a folder) instead of one task.",
 )
 @click.option("--tag", metavar="NAME", help="With --from, add only this tag of a Task Master file.")
-@steering.hint_options
+@steering.task_hint_options
 @project_option
 @user_key_option
 @connection_options
@@ -257,7 +265,7 @@ def add(
         raise click.UsageError("--tag chooses a part of a Task Master file; name that with --from, or use --label")
     if acceptance and path:
         raise click.UsageError("an acceptance command is for one task; write it into that task's item in the plan")
-    hints = steering.collect_hint_fields(priority, labels, files, acceptance)
+    hints = steering.collect_task_hint_fields(priority, labels, files, acceptance)
     if path:
         added = _add_tasks_from_plan(connection, project, key, path, tag, hints)
         print_message(
@@ -266,7 +274,7 @@ def add(
             else f"Added {len(added)} tasks."
         )
     else:
-        new = AddTask(title or "", text, after, name or "", **hints)
+        new = AddTaskAction(title or "", text, after, name or "", **hints)
         print_message(
             perform_action_or_exit(
                 connection, project, key, new, until_upgraded=steering.OMIT_HINT_OPTIONS_ADVICE
@@ -277,7 +285,10 @@ def add(
 def _add_tasks_from_plan(
     connection: CommandConnection, project: str, key: Key, path: Path, tag: str | None, hints: dict[str, Any]
 ) -> list[str]:
-    """Add the plan's open items that the board lacks, each with these hints. Return their ids."""
+    """Add the open items of the plan at ``path`` that the board lacks as tasks, and return the new tasks' ids.
+
+    Give each task the fields in ``hints``, such as a priority or labels.
+    """
     from cluster.agents.plans.applying import add_missing_plan_items
     from cluster.agents.plans.reading import read_plan
     from cluster.agents.policy.plans.summary import describe_parsed_plan
@@ -329,7 +340,7 @@ def revert(connection: CommandConnection, project: str, key: Key, task: str, rea
     from cluster.agents.revert.request import revert_task
     from cluster.runtime.clock import SystemClock
 
-    home, clock = require_user_home("task revert"), SystemClock()
+    home, clock = require_user_repository("task revert"), SystemClock()
     result = run_with_cluster_and_git(
         connection, lambda client: revert_task(home, Board(client, project), clock, task, reason, print_message), key
     )

@@ -1,7 +1,7 @@
 """Implements ``swoosh top``, which shows a live overview of the cluster in a terminal.
 
-`TopViewState` holds the user's choices and handles key presses. `render_frame` draws it, and `top` connects both to a
-terminal and a cluster. Nothing here changes the cluster.
+`TopViewState` holds the user's choices and handles key presses. `render_frame` draws one screen from that state, and
+`top` connects both to a terminal and a cluster. Nothing here changes the cluster.
 """
 
 from __future__ import annotations
@@ -49,9 +49,9 @@ JsonDocument = dict[str, Any]
 
 @dataclass(slots=True)
 class ClusterOverview:
-    """Holds the cluster's latest responses.
+    """Holds the latest members, projects and refusals that `swoosh top` has fetched from the cluster.
 
-    ``trouble`` is set while no node responds, and the other fields are then stale.
+    ``trouble`` holds an error message while no node responds, and the other fields are then stale.
     """
 
     members: JsonDocument | None = None
@@ -106,7 +106,9 @@ class TopViewState:
 
 
 def render_frame(view: TopViewState, news: ClusterOverview, height: int) -> RenderableType:
-    """Render one screen of at most ``height`` lines."""
+    """Render one screen of `swoosh top` from the user's ``view`` settings and the cluster overview ``news``, in at
+    most ``height`` lines.
+    """
     parts: list[RenderableType] = [_render_health_line(news), Text()]
     if news.members is not None:
         parts += [_render_member_table(news.members), Text()]
@@ -172,7 +174,10 @@ def _render_project_list(view: TopViewState, news: ClusterOverview, most: int) -
 
 
 def _format_main_phases(row: JsonDocument) -> str:
-    """Format a project's most important phases. All phases are shown when the project is opened."""
+    """Format a project's most important phases for its row in the project list.
+
+    The project's detail view shows all phases.
+    """
     shown = ("Lifecycle", "Ingestion", "Council", "Environment", "Execution")
     condition = [f"({row['condition']})"] if row.get("condition") in _CONDITION_STYLES else []
     return " ".join([*(row["phases"][name] for name in shown if name in row["phases"]), *condition])
@@ -206,7 +211,10 @@ def _render_refusal_table(refusals: list[JsonDocument], project: str | None) -> 
 
 
 async def refresh_overview(client: Client, news: ClusterOverview) -> None:
-    """Update the overview from the cluster. Fetch the projects again only if the log index has changed."""
+    """Update the overview ``news`` with the cluster's current members and refusals.
+
+    Fetch the projects again only if the cluster's log index has changed.
+    """
     try:
         before, members = news.members, await client.get("/members")
         if before is None or before["index"] != members["index"]:
@@ -273,7 +281,7 @@ async def _run_live_view(connection: CommandConnection) -> None:
                 refreshing.cancel()
 
 
-async def _print_once(connection: CommandConnection) -> None:
+async def _print_overview_once(connection: CommandConnection) -> None:
     view, news = TopViewState(), ClusterOverview()
     async with connection.create_client() as client:
         await refresh_overview(client, news)
@@ -288,5 +296,5 @@ def top(connection: CommandConnection) -> None:
     Enter opens a row, / filters, s sorts and q quits. If the output is not a terminal, it is printed once.
     """
     run_async_command(
-        _run_live_view(connection) if sys.stdin.isatty() and sys.stdout.isatty() else _print_once(connection)
+        _run_live_view(connection) if sys.stdin.isatty() and sys.stdout.isatty() else _print_overview_once(connection)
     )

@@ -27,7 +27,7 @@ def transitions(name: str | None, output: str) -> None:
     """List all transitions, or show what NAME needs: inputs, guards and who may sign."""
     chart = packaged_chart()
     if name is None:
-        shown = [describe_transition(each) for each in chart.transitions()]
+        shown = [build_transition_details(each) for each in chart.transitions()]
         print_result(
             output,
             shown,
@@ -38,11 +38,13 @@ def transitions(name: str | None, output: str) -> None:
     found = chart.project.find_transition(name) or chart.cluster.find_transition(name)
     if found is None:
         exit_with_error(f"there is no transition {name}; `swoosh transitions` lists them")
-    one = describe_transition(found) | {"project": CLUSTER if found.name in chart.cluster.transitions else "any other"}
+    one = build_transition_details(found) | {
+        "project": CLUSTER if found.name in chart.cluster.transitions else "any other"
+    }
     print_result(output, one, ("", found.name), _iter_detail_rows(one))
 
 
-def describe_transition(transition: Transition) -> dict[str, Any]:
+def build_transition_details(transition: Transition) -> dict[str, Any]:
     """Collect the details that a caller needs in order to propose a transition."""
     kind = INPUTS[transition.inputs]
     required = {field.encode_name for field in msgspec.structs.fields(kind) if field.required}

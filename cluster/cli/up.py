@@ -26,7 +26,7 @@ from cluster.agents.policy.rules import (
 from cluster.cli.agent import check_timeout_option, evidence_option, label_option
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
 from cluster.cli.connection import parse_endpoint
-from cluster.cli.council_options import DEFAULT_BRIEF, council_options, read_brief_file, read_role_file
+from cluster.cli.council_options import DEFAULT_BRIEF_FILE_NAME, council_options, read_brief_file, read_role_file
 from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import forge_options
 from cluster.cli.messages import exit_with_error, to_plain_text
@@ -321,8 +321,8 @@ def up(
     if brief and goal:
         raise click.UsageError("give --brief or --goal, not both; `swoosh plan` adds further goals")
     council = True if brief or role_file else council
-    if council and not (brief or goal or lists) and (repository / DEFAULT_BRIEF).is_file():
-        brief = repository / DEFAULT_BRIEF
+    if council and not (brief or goal or lists) and (repository / DEFAULT_BRIEF_FILE_NAME).is_file():
+        brief = repository / DEFAULT_BRIEF_FILE_NAME
     if yes and goal is None and brief is None:
         raise click.UsageError('--yes accepts the plan for a goal; name one with --goal "Say what you want"')
     if len(protect) > limits.PROTECTED_PATHS_MAX:

@@ -1,7 +1,8 @@
 """Implements ``swoosh upgrade``, which checks whether the next step of an upgrade is safe, and activates a new
 statechart.
 
-Run it from the new version, with the address of every node, because each node reports its own charts.
+Run the command from the new version of SWOOSH, and give it the address of every node, because each node reports only
+the statecharts that it has itself.
 """
 
 from __future__ import annotations
@@ -65,7 +66,9 @@ def activate(connection: CommandConnection, wait: bool) -> StepToSign:
     Afterwards no node can go back to a version that lacks this statechart.
     """
     chart = packaged_chart()
-    found = run_async_command(_wait_until_all_have_chart(connection, chart) if wait else survey_cluster(connection))
+    found = run_async_command(
+        _wait_until_all_nodes_have_chart(connection, chart) if wait else survey_cluster(connection)
+    )
     obstacles = list(_find_upgrade_obstacles(found, chart))
     if obstacles:
         exit_with_error("; ".join(obstacles))
@@ -73,8 +76,11 @@ def activate(connection: CommandConnection, wait: bool) -> StepToSign:
     return StepToSign("CHART_ACTIVATED", inputs)
 
 
-async def _wait_until_all_have_chart(connection: CommandConnection, chart: Chart) -> ClusterSurvey:
-    """Poll the nodes until nothing prevents the activation, and print each new reason to wait."""
+async def _wait_until_all_nodes_have_chart(connection: CommandConnection, chart: Chart) -> ClusterSurvey:
+    """Poll the nodes until all have the statechart ``chart`` and nothing prevents its activation.
+
+    Print each new reason to wait, and return the last survey of the nodes.
+    """
     last_reasons, clock = "", SystemClock()
     while True:
         found = await survey_cluster(connection)
@@ -91,7 +97,9 @@ async def _wait_until_all_have_chart(connection: CommandConnection, chart: Chart
 
 
 def describe_next_upgrade_step(found: ClusterSurvey, chart: Chart) -> str:
-    """Describe the operator's next step, assuming that there is no obstacle."""
+    """Describe what the operator should do next in an upgrade to the statechart ``chart``, assuming that the next
+    step is safe.
+    """
     having = _list_nodes_with_chart(found, chart)
     lacking = [name for name, said in sorted(found.reports.items()) if said["version"] != VERSION or name not in having]
     if lacking:
@@ -104,7 +112,9 @@ def describe_next_upgrade_step(found: ClusterSurvey, chart: Chart) -> str:
 
 
 def _find_upgrade_obstacles(found: ClusterSurvey, chart: Chart) -> Iterator[str]:
-    """Yield the reasons why it is unsafe to stop another node or to activate the chart."""
+    """Yield the reasons why it is unsafe to continue an upgrade now, either by restarting the next node or by
+    activating the statechart ``chart``.
+    """
     if found.verdict is ClusterHealth.DIVERGED:
         yield "the nodes disagree about the state; see `swoosh status`"
     members = {peer["id"] for said in found.reports.values() for peer in said["consensus"]["peers"]}
@@ -131,6 +141,9 @@ def _list_nodes_with_chart(found: ClusterSurvey, chart: Chart) -> list[str]:
 
 
 def _list_node_charts(said: HealthReport) -> list[str]:
-    """List the hashes of the charts that a node has. The first release has one chart, and does not list it."""
+    """List the hashes of the statecharts that a node has, according to its health report ``said``.
+
+    A node of the first release reports no such list, and has only the active statechart.
+    """
     listed: list[str] = said.get("charts", [said["chart_hash"]])
     return listed

@@ -1,4 +1,6 @@
-"""Implements ``swoosh usage``, which shows the agents' usage, and ``swoosh budget``, which limits it."""
+"""Implements ``swoosh usage``, which shows the tokens, cost and time that the agents have used, and ``swoosh
+budget``, which sets limits on that usage.
+"""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from cluster.cli.board import (
     user_key_option,
 )
 from cluster.cli.connection import CommandConnection, connection_options
-from cluster.cli.council_tasks import read_council_tasks, send_verdicts
+from cluster.cli.council_tasks import read_council_tasks, send_council_verdicts
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client, Key
@@ -36,7 +36,7 @@ _commit_option = click.option(
 )
 
 
-def _parse_comments(_: click.Context, __: click.Parameter, texts: tuple[str, ...]) -> list[LineComment]:
+def _parse_line_comments(_: click.Context, __: click.Parameter, texts: tuple[str, ...]) -> list[LineComment]:
     comments = []
     for text in texts:
         found = re.fullmatch(r"(.+?):(-?)([0-9]{1,9}):\s*(\S.*)", text, re.DOTALL)
@@ -59,7 +59,7 @@ def approve(connection: CommandConnection, project: str, key: Key, task: str, re
     If TASK is a goal, this accepts its plan, and the plan's tasks are added to the board.
     """
     if planned := _find_council_task_to_judge(connection, project, task, commit):
-        send_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "approve", reason)])
+        send_council_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "approve", reason)])
         return
     found = find_task_or_exit(connection, project, task)
     work = _resolve_judged_work(task, found, commit)
@@ -77,7 +77,7 @@ def approve(connection: CommandConnection, project: str, key: Key, task: str, re
     "comments",
     multiple=True,
     metavar="FILE:LINE:TEXT",
-    callback=_parse_comments,
+    callback=_parse_line_comments,
     help="A comment on a line, which the next attempt gets with the code. FILE is relative to the top of the "
     "repository. Line 0 is the whole file, and -12 is line 12 before the change. May be repeated.",
 )
@@ -102,7 +102,7 @@ def reject(
             exit_with_error(
                 "the task of a council's plan has no lines to comment on; put your comments into the reason"
             )
-        send_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "reject", reason)])
+        send_council_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "reject", reason)])
         return
     found = find_task_or_exit(connection, project, task)
     work = _resolve_judged_work(task, found, commit)
@@ -142,7 +142,11 @@ def allow_push(connection: CommandConnection, project: str, key: Key, task: str,
 def _find_council_task_to_judge(
     connection: CommandConnection, project: str, name: str, evidence: str
 ) -> CouncilTask | None:
-    """Return the council's task with this id, unless the board has one. It must still have the evidence, if given."""
+    """Return the council's task with the id ``name``, or None if the council has no such task or the board has a task
+    with that id.
+
+    If ``evidence`` is given, end the command unless it names the council task's current result.
+    """
 
     async def read(client: Client) -> CouncilTask | None:
         planned = next(iter((await read_council_tasks(client, project, task=name)).tasks), None)
@@ -155,6 +159,9 @@ def _find_council_task_to_judge(
 
 
 def _resolve_judged_work(name: str, task: BoardTask, commit: str) -> str:
-    """Return the work that a verdict applies to: the current submission, unless ``commit`` names another."""
+    """Return the commit or result to which the user's verdict on ``task`` applies.
+
+    This is the task's current submission, unless the user's ``commit`` names different work.
+    """
     work = task.commit or task.evidence or exit_with_error(f"task {name} is {task.state}, and has no work to judge")
     return work if not commit or refers_to_result(commit, work) else commit

@@ -1,6 +1,7 @@
-"""Implements ``swoosh verify``, which checks a stopped node's store, a snapshot or a backup, using only its bytes.
+"""Implements ``swoosh verify``, which checks a stopped node's store, a snapshot or a backup offline, without a running
+cluster.
 
-It never repairs anything, and never opens a store that another process is using.
+The command never repairs anything, and never opens a store that another process is using.
 """
 
 from __future__ import annotations
@@ -18,14 +19,14 @@ from cluster.cli.options import EXISTING_FOLDER
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.config import packaged_chart
 from cluster.integrity.archive_check import ArchiveCheck
-from cluster.integrity.stored import first_log_index, open_for_check
+from cluster.integrity.stored import open_store_for_check, read_first_log_index
 from cluster.integrity.verify import FINDINGS_MAX, IntegrityReport, verify_by_replay, verify_store
 from cluster.security import owners
 from cluster.storage import backup
-from cluster.storage.archive import DiskFolder
+from cluster.storage.archive import DiskArchiveFolder
 from cluster.storage.kv import KeyValue, RocksKeyValue, StoreMissing
-from cluster.storage.snapshot_install import current_store_path
-from cluster.storage.snapshots import MANIFEST_NAME, open_snapshot_store
+from cluster.storage.snapshot_install import find_current_store_path
+from cluster.storage.snapshots import MANIFEST_FILE_NAME, open_snapshot_store
 from cluster.storage.store import Store
 
 
@@ -83,7 +84,10 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
 
 
 def _replay_log(stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: bool) -> IntegrityReport:
-    """Apply the log again, from ``base`` or from its beginning."""
+    """Verify the store ``kv`` by applying its log again, and return the report.
+
+    Start from the state in the snapshot or backup ``base``, or from the log's beginning if ``base`` is None.
+    """
     earlier = open_store_at(stack, base) if base is not None else None
     report = verify_by_replay(kv, packaged_chart(), earlier, audited=True)
     if report.replay_start and not is_quiet:
@@ -92,10 +96,10 @@ def _replay_log(stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: 
 
 
 def _check_archive(kv: KeyValue, folder: Path) -> ArchiveCheck:
-    found = open_for_check(kv, packaged_chart())
+    found = open_store_for_check(kv, packaged_chart())
     if folder.resolve().name == found.cluster_id and not (folder / found.cluster_id).exists():
         exit_with_error(f"{folder} is one cluster's part of the archive; name the folder above it")
-    check = ArchiveCheck(found, DiskFolder(folder))
+    check = ArchiveCheck(found, DiskArchiveFolder(folder))
     with exit_on_storage_error():
         check.run()
     return check
@@ -109,12 +113,12 @@ def _note_removed_records(report: IntegrityReport, kv: KeyValue) -> IntegrityRep
 
 
 def _find_replay_base(path: Path, kv: KeyValue) -> Path | None:
-    """Find the oldest snapshot in a node's directory from which its log continues.
+    """Return the oldest snapshot in the node's directory ``path`` from which the node's remaining log can be replayed.
 
-    Return None if the log is complete, or if there is no such snapshot.
+    Return None if the log still has all its entries, or if there is no such snapshot.
     """
-    first = first_log_index(kv)
-    complete = (manifest.parent for manifest in path.glob(f"snapshots/*/{MANIFEST_NAME}"))
+    first = read_first_log_index(kv)
+    complete = (manifest.parent for manifest in path.glob(f"snapshots/*/{MANIFEST_FILE_NAME}"))
     usable = {int(each.name): each for each in complete if each.name.isdecimal() and int(each.name) >= first - 1}
     return usable[min(usable)] if first > 1 and usable else None
 
@@ -129,14 +133,16 @@ def _describe_store_contents(kv: KeyValue) -> str:
     store = Store(kv)
     heads = [store.head(name) for name, _ in store.projects()]
     records = sum(head.seq for head in heads if head) - _count_removed_records(kv)
-    entries = store.position().index - max(first_log_index(kv), 1) + 1
+    entries = store.position().index - max(read_first_log_index(kv), 1) + 1
     return f"{len(heads)} projects with {records} records, and of {entries} log entries"
 
 
 def _count_removed_records(kv: KeyValue) -> int:
-    """Count the records that were removed from a store."""
+    """Count the records of all projects that were removed from the store ``kv``, for example after the retention
+    period.
+    """
     store = Store(kv)
-    return sum(store.first_seq(name) - 1 for name, _ in store.projects())
+    return sum(store.read_first_stored_seq(name) - 1 for name, _ in store.projects())
 
 
 def open_store_at(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:
@@ -148,9 +154,9 @@ def open_store_at(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:
         kv = RocksKeyValue.open(unpacked)
         stack.callback(kv.close)
         return kv
-    if (path / MANIFEST_NAME).exists():
+    if (path / MANIFEST_FILE_NAME).exists():
         return stack.enter_context(open_snapshot_store(path))
-    store = current_store_path(path)
+    store = find_current_store_path(path)
     try:
         kv = RocksKeyValue.open(store)
     except StoreMissing as error:

@@ -1,6 +1,6 @@
-"""Implements ``swoosh worker``, which runs SDK programs that move a project forward.
+"""Implements ``swoosh worker``, which runs the SDK programs that prepare and lead a project with a council.
 
-They may be killed and restarted at any time.
+These programs may be killed and restarted at any time.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def provision(
 
 
 def _parse_asset_options(wanted: tuple[str, ...], assets: str | None) -> Allocation:
-    """Parse the options --asset and --assets into an allocation."""
+    """Parse the options --asset and --assets into the list of assets to create for a project."""
     if not wanted and not assets:
         raise click.UsageError("name the assets with --asset NAME:KIND:UNITS, or say --no-assets")
     document = read_json_object(assets, "--assets") if assets else {"assets": []}
@@ -238,7 +238,10 @@ def run_project(
 def _run_worker_or_exit(
     connection: CommandConnection, key: Key, project: str, decider: Callable[[Client], StepDecider]
 ) -> None:
-    """Run a worker until it is done. Exit 0 if the project reached its goal, 1 if it cannot."""
+    """Run a worker for ``project`` until the worker is done.
+
+    ``decider`` builds the object that chooses the worker's steps. Exit with code 1 if the worker gives up.
+    """
     from cluster.runtime.clock import SystemClock
 
     async def go(client: Client) -> WorkerDone:

@@ -1,7 +1,8 @@
 """Loads the configuration of one node from `swoosh.toml`. SWOOSH_* environment variables override the file.
 
-The configuration holds only values that may differ between nodes: addresses, paths and timing. Numbers that decisions
-depend on are replicated settings (swoosh/settings.py), and the genesis defines the members.
+The configuration holds only values that may differ between nodes: addresses, paths and timing. Values on which the
+state machine's decisions depend are replicated settings instead (swoosh/settings.py), and the genesis defines the
+cluster's members.
 """
 
 from cluster.config.file import BYTES_PER_MIB, OutboundSection

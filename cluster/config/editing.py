@@ -14,7 +14,7 @@ _TABLE_HEADER_PATTERN = re.compile(r"^[ \t]*\[", re.MULTILINE)
 
 
 def set_toml_keys(text: str, table: str, values: Mapping[str, str | None]) -> str:
-    """Return the text with the given keys of a table set, or removed if their value is None.
+    """Return the TOML ``text`` with the keys in ``values`` set in ``table``. A value of None removes its key.
 
     The table "" is the top level of the file.
 

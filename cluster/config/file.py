@@ -1,11 +1,9 @@
 """Declares the keys of `swoosh.toml`.
 
-Each key is declared once, with its type, bounds, default, a sentence for the manual, and `Live` if a running node
-reloads it.
-
-The reader, the key's environment variable and the manual are derived from that declaration, and code reads the value
-from ``config.file``. The tables of outside systems are declared in the same way, each in its file in
-cluster/providers/.
+Each key is declared once, with its type, bounds, default, and a sentence for the manual. Its type is marked `Live` if a
+running node reloads the key. The file's reader, the key's environment variable and the manual are derived from that
+declaration, and code reads the value from ``config.file``. The tables of outside systems are declared in the same way,
+each in its own file in cluster/providers/.
 
 This module only describes and checks values. It never opens a file that a key names.
 """
@@ -27,13 +25,13 @@ from cluster.providers.mcp import McpSettings
 from cluster.providers.slurp import SlurpSettings
 from cluster.providers.system import is_http_url
 from cluster.providers.whoosh_settings import WhooshTable
-from cluster.raft.replica import Timing
+from cluster.raft.replica import RaftTiming
 from cluster.raft.retention import DEFAULT_LOG_LIMITS
 from cluster.runtime.section import ConfigSection, Live, NonNegativeInt, PositiveInt
-from cluster.storage.history import DAY_US, LIMITS
+from cluster.storage.history import DAY_US, DEFAULT_HISTORY_LIMITS
 
 BYTES_PER_MIB = 1 << 20
-_DEFAULT_TIMING = Timing()
+_DEFAULT_TIMING = RaftTiming()
 
 
 class HttpSection(ConfigSection, frozen=True):
@@ -62,7 +60,7 @@ class HttpSection(ConfigSection, frozen=True):
     """PEM file with the certificate that clients see, followed by its chain. If this is set, the port speaks TLS too.
     The node reloads the file when it changes."""
     tls_key: str = ""
-    """PEM file with the key to `tls_certificate`, sealed or not."""
+    """PEM file with the private key of `tls_certificate`. The file may be sealed (encrypted) or plain."""
     plain_http: Live[Literal["anybody", "loopback", "nobody"]] = "anybody"
     """Who may still connect without TLS: `anybody`, `loopback` for programs on the node's machine, or `nobody`."""
 
@@ -109,9 +107,13 @@ class RaftSection(ConfigSection, frozen=True):
     election_max_ms: PositiveInt = round(_DEFAULT_TIMING.election_max * 1000)
     """Longest time without a heartbeat after which a follower calls an election."""
     skew_max_ms: NonNegativeInt = _DEFAULT_TIMING.skew_max_us // 1000
-    """A leader hands its leadership over when its clock is further than this from the median of all nodes' clocks."""
+    """A leader hands its leadership over when its clock differs from the median of all nodes' clocks by more than
+    this many milliseconds.
+    """
     ahead_max_ms: NonNegativeInt = _DEFAULT_TIMING.ahead_max_us // 1000
-    """A follower refuses entries whose time stamp is further than this ahead of its own clock."""
+    """A follower refuses log entries whose time stamp is more than this many milliseconds ahead of the follower's
+    own clock.
+    """
 
     def faults(self) -> Iterator[str]:
         if not 3 * self.heartbeat_ms < self.election_min_ms < self.election_max_ms:
@@ -123,40 +125,45 @@ class RaftLogSection(ConfigSection, frozen=True):
     from these entries, and need not download a snapshot."""
 
     keep_entries: PositiveInt = DEFAULT_LOG_LIMITS.entries
-    """Number of entries to keep from before the newest snapshot."""
+    """Number of log entries to keep from before the newest snapshot."""
     keep_mib: PositiveInt = DEFAULT_LOG_LIMITS.size // BYTES_PER_MIB
-    """Limit on the size of those entries in MiB. If they are larger, the node keeps fewer."""
+    """Size limit in MiB for the log entries that are kept from before the newest snapshot.
+
+    If `keep_entries` entries would exceed it, the node keeps fewer.
+    """
 
 
 class History(ConfigSection, frozen=True):
     """How many old proposals a node keeps after it has deleted them from the log. It needs them to show earlier
     states."""
 
-    keep_mib: NonNegativeInt = LIMITS.size // BYTES_PER_MIB
-    """Size in MiB above which the oldest proposals are deleted; 0 keeps none."""
-    keep_days: PositiveInt = LIMITS.age_us // DAY_US
-    """Age in days after which proposals are deleted."""
+    keep_mib: NonNegativeInt = DEFAULT_HISTORY_LIMITS.size // BYTES_PER_MIB
+    """Size in MiB of the history of old proposals, above which the oldest proposals are deleted; 0 keeps no history."""
+    keep_days: PositiveInt = DEFAULT_HISTORY_LIMITS.age_us // DAY_US
+    """Age in days after which old proposals are deleted from the node's history."""
 
 
 class SnapshotInstallSection(ConfigSection, frozen=True):
     """How a node that is far behind downloads a snapshot from another node."""
 
     mib_per_second: PositiveInt = 32
-    """Highest download rate, in MiB per second."""
+    """Highest rate at which the node downloads a snapshot, in MiB per second."""
 
 
 class DiskSection(ConfigSection, frozen=True):
     """When the disk counts as full."""
 
     free_min_mib: NonNegativeInt = 256
-    """Free space in MiB below which the node refuses proposals other than repairs; 0 switches this off."""
+    """Free disk space in MiB below which the node refuses all proposals except repairs; 0 switches this limit off."""
 
 
 class PolicySection(ConfigSection, frozen=True):
     """The policy, which says what may not appear in requests, such as secrets."""
 
     file: str = ""
-    """File with the policy; without it, the built-in policy applies."""
+    """File with the policy that says which secrets requests may not contain; without this file, the built-in policy
+    applies.
+    """
 
 
 class OutboundSection(ConfigSection, frozen=True):
@@ -167,7 +174,9 @@ class OutboundSection(ConfigSection, frozen=True):
     authorities: str = ""
     """File with CA certificates to trust instead of the system's."""
     allow: Live[tuple[str, ...]] = ()
-    """Further addresses (`host:port`) that the node may connect to, besides those in other tables of this file."""
+    """Further addresses (`host:port`) that the node may connect to, besides the addresses that other tables of
+    `swoosh.toml` name.
+    """
 
     def faults(self) -> Iterator[str]:
         for text in self.allow:
@@ -179,7 +188,9 @@ class TracesSection(ConfigSection, frozen=True):
     """Where accepted transitions are reported as OpenTelemetry spans. Needs the extra `otel`."""
 
     url: str = ""
-    """URL of the collector, such as `http://collector:4318/v1/traces`; without it, no spans are sent."""
+    """URL of the OpenTelemetry collector, such as `http://collector:4318/v1/traces`; without this URL, no spans are
+    sent.
+    """
 
     def faults(self) -> Iterator[str]:
         if self.url and not is_http_url(self.url):
@@ -187,7 +198,7 @@ class TracesSection(ConfigSection, frozen=True):
 
 
 class ConfigFile(ConfigSection, frozen=True, kw_only=True):
-    """Describes the whole file, including the keys outside of any table."""
+    """Describes the whole file `swoosh.toml`: its tables, and the keys outside of any table."""
 
     node: str
     """Name of this node, exactly as in `members`."""
@@ -206,7 +217,9 @@ class ConfigFile(ConfigSection, frozen=True, kw_only=True):
     snapshots: str = ""
     """Directory for snapshots; by default `snapshots` below `data`."""
     scrub_seconds: PositiveInt = 86_400
-    """The node keeps rereading its stored data to detect corruption. This is the time for one full pass."""
+    """Time in seconds for one full pass of the scrub, in which the node keeps rereading its stored data to detect
+    corruption.
+    """
     projects_per_signer: Live[NonNegativeInt] = 1_000
     """Number of projects that one signing key may ever create; 0 means unlimited."""
     http: HttpSection

@@ -6,29 +6,32 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.config.values import Misconfigured
-from cluster.security.secret_files import SecretError, SecretString, Vault
+from cluster.security.secret_files import SecretError, SecretFileDecryptor, SecretString
 from swoosh import text as text_file
 
 
 class ReferencedFiles(NamedTuple):
-    """Opens the files that one configuration refers to.
+    """Opens the files that a node's configuration refers to.
 
-    Names are relative to ``folder``, and ``vault`` decrypts the sealed files.
+    File names are relative to ``folder``, and ``vault`` decrypts the sealed (encrypted) files.
     """
 
     folder: Path
-    vault: Vault
+    vault: SecretFileDecryptor
     used: set[Path]
-    """Holds the paths of the files that have been read."""
+    """Holds the paths of the referenced files that have been read so far."""
     secret_keys: set[str]
-    """Holds the keys whose sealed files have been opened."""
+    """Holds the names of the configuration keys whose sealed files have been decrypted."""
 
     def resolve_path(self, name: str) -> Path | None:
         """Return the path of the named file, or None if the name is empty."""
         return self.folder / name if name else None
 
     def read_secret(self, key: str, name: str) -> SecretString:
-        """Decrypt the sealed file that ``key`` refers to. Return an empty secret if the name is empty."""
+        """Decrypt and return the secret in the sealed file ``name``, which the configuration key ``key`` refers to.
+
+        Return an empty secret if ``name`` is empty.
+        """
         if name:
             self.secret_keys.add(key)
         try:
@@ -37,13 +40,16 @@ class ReferencedFiles(NamedTuple):
             raise Misconfigured(f"{key}: {error}") from None
 
     def read(self, key: str, name: str) -> bytes:
-        """Read a text file that is not sealed."""
+        """Read the unencrypted text file ``name``, which the configuration key ``key`` refers to.
+
+        Raise Misconfigured if the file cannot be read.
+        """
         try:
             return text_file.decode_text_file(self.resolve_and_mark_used(name).read_bytes()).encode()
         except (OSError, ValueError) as error:
             raise Misconfigured(f"{key}: {self.folder / name}: {text_file.describe_read_error(error)}") from None
 
     def resolve_and_mark_used(self, name: str) -> Path:
-        """Return the path of the named file, and add it to ``used``."""
+        """Return the path of the file ``name``, and record in ``used`` that the configuration depends on that file."""
         self.used.add(self.folder / name)
         return self.folder / name

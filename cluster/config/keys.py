@@ -1,6 +1,7 @@
 """Lists all configuration keys as their sections declare them.
 
-The overriding environment variables and the manual are derived from this list.
+The names of the environment variables that override keys, and the manual's page on configuration, are derived from this
+list.
 """
 
 from __future__ import annotations
@@ -45,9 +46,9 @@ class ConfigKey(NamedTuple):
 
 
 class ConfigTable(NamedTuple):
-    """Describes a table of the file by its name, the struct that declares it, and its keys.
+    """Describes one table of `swoosh.toml` by its name, the struct that declares it, and its keys.
 
-    The name is empty for the top-level keys.
+    The name is empty for the keys at the top level of the file.
     """
 
     name: str
@@ -58,16 +59,19 @@ class ConfigTable(NamedTuple):
 def list_config_tables(
     section: type[msgspec.Struct] = ConfigFile, name: str = "", *, is_live: bool = False
 ) -> Iterator[ConfigTable]:
-    """Yield every table with its keys. A table comes before the tables nested in it."""
+    """Yield every table of `swoosh.toml` with its keys, starting from the struct ``section``.
+
+    A table comes before the tables nested in it.
+    """
     prefix = f"{name}." if name else ""
     keys: list[ConfigKey] = []
     inner: list[Iterator[ConfigTable]] = []
     for field in msgspec.structs.fields(section):
         kind, metas = split_annotated_type(field.type)
-        lives = is_live or is_marked_live(metas)
-        if is_section(kind):
+        lives = is_live or is_marked_live_reloadable(metas)
+        if is_config_section(kind):
             inner.append(list_config_tables(kind, prefix + field.name, is_live=lives))
-        elif get_origin(kind) is dict and is_section(get_args(kind)[1]):
+        elif get_origin(kind) is dict and is_config_section(get_args(kind)[1]):
             inner.append(list_config_tables(get_args(kind)[1], f"{prefix}{field.name}.*", is_live=lives))
         else:
             keys.append(_describe_key(prefix + field.name, field, kind, metas, lives))
@@ -100,9 +104,9 @@ def split_annotated_type(kind: Any) -> tuple[Any, tuple[Meta, ...]]:
     return plain, tuple(metas)
 
 
-def is_marked_live(metas: tuple[Meta, ...]) -> bool:
+def is_marked_live_reloadable(metas: tuple[Meta, ...]) -> bool:
     return any((meta.extra or {}).get("live") for meta in metas)
 
 
-def is_section(kind: Any) -> bool:
+def is_config_section(kind: Any) -> bool:
     return isinstance(kind, type) and issubclass(kind, msgspec.Struct)

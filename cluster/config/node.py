@@ -20,30 +20,31 @@ from cluster.config.values import Address, Misconfigured, parse_address
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.system import SystemSettings
 from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.raft.replica import Timing
+from cluster.raft.replica import RaftTiming
 from cluster.raft.retention import LogLimits
 from cluster.runtime.clock import Clock
 from cluster.runtime.section import resolve_file_references
 from cluster.security import certificates
-from cluster.security.caller_certificate import CallerCertificate
+from cluster.security.caller_certificate import CallerCertificateReloader
 from cluster.security.node_key import NodeKey
-from cluster.security.secret_files import SecretError, SecretString, Vault
-from cluster.security.tls import Credentials
+from cluster.security.secret_files import SecretError, SecretFileDecryptor, SecretString
+from cluster.security.tls import NodeTlsCredentials
 from cluster.shhh import policy as policies
 from cluster.shhh.policy import BUILT_IN, SecretPolicy
-from cluster.storage.history import DAY_US, DIRECTORY, HistoryLimits
-from cluster.storage.snapshot_install import current_store_path
+from cluster.storage.history import DAY_US, HISTORY_DIRECTORY_NAME, HistoryLimits
+from cluster.storage.snapshot_install import find_current_store_path
 from swoosh import genesis as genesis_document
 from swoosh.errors import Malformed
 from swoosh.genesis import Genesis
 
 TLS_KEY_FILE_NAME = "node.key.age"
-"""This file in the certificate directory holds the sealed private key of the node's certificate."""
+"""Names the file in a node's certificate directory that holds the sealed private key of the node's certificate."""
 
 UNMATCHABLE_READ_TOKENS = (SecretString("\n"),)
-"""Replaces the tokens of an empty token file.
+"""Is the list of read tokens that a node uses if its token file is empty.
 
-No request can carry this token, so an empty file does not make reads public.
+No request can carry the one token in this list. So an empty file keeps reads closed, whereas an empty list would make
+them public.
 """
 
 IpNetwork = IPv4Network | IPv6Network
@@ -84,10 +85,10 @@ class NodeConfig:
     snapshots_path: Path
     certificates: Path
     caller_tls: tuple[Path, Path] | None
-    vault: Vault
+    vault: SecretFileDecryptor
     used: Set[Path]
     secret_keys: Set[str]
-    timing: Timing
+    timing: RaftTiming
     trusted_proxies: tuple[IpNetwork, ...]
     keep: LogLimits
     history: HistoryLimits
@@ -102,20 +103,23 @@ class NodeConfig:
 
     @property
     def store_path(self) -> Path:
-        """Return the RocksDB directory in use. An installed snapshot has a directory of its own."""
-        return current_store_path(self.data_dir)
+        """Return the RocksDB directory that holds the node's current store.
+
+        The directory changes when the node installs a snapshot.
+        """
+        return find_current_store_path(self.data_dir)
 
     @property
     def history_path(self) -> Path:
         """Return the directory that holds the history of proposals (cluster/storage/history.py)."""
-        return self.data_dir / DIRECTORY
+        return self.data_dir / HISTORY_DIRECTORY_NAME
 
     @property
     def witness_path(self) -> Path:
-        """Return the path of the file that records how far the store has synced."""
+        """Return the path of the witness file, which records how far the node's store has been synced to disk."""
         return self.data_dir / "witness"
 
-    def load_peer_credentials(self) -> Credentials:
+    def load_peer_credentials(self) -> NodeTlsCredentials:
         """Load the certificate that this node presents to other members, and its key.
 
         Raises:
@@ -128,14 +132,14 @@ class NodeConfig:
         except (SecretError, OSError, ValueError) as error:
             raise Misconfigured(f"peer.certificates: {error}") from None
 
-    def load_caller_certificate(self, clock: Clock) -> CallerCertificate | None:
+    def load_caller_certificate(self, clock: Clock) -> CallerCertificateReloader | None:
         """Load the certificate that this node presents to clients. Return None if it has none.
 
         Raises:
             Misconfigured: A file is missing or damaged, or the certificate and the key do not match.
         """
         try:
-            return None if self.caller_tls is None else CallerCertificate(*self.caller_tls, self.vault, clock)
+            return None if self.caller_tls is None else CallerCertificateReloader(*self.caller_tls, self.vault, clock)
         except (SecretError, OSError, ValueError) as error:
             raise Misconfigured(f"http.tls_certificate, http.tls_key: {error}") from None
 
@@ -172,15 +176,15 @@ class NodeConfig:
 
 
 def load_config(path: Path, environment: Mapping[str, str] | None = None, held: NodeConfig | None = None) -> NodeConfig:
-    """Load the configuration in ``path``.
+    """Load a node's configuration from the file ``path``.
 
-    The variables in ``environment``, by default those of the process, override it.
-
-    To reload, pass the running node's configuration as ``held``. Only live keys are then taken from the file.
+    The variables in ``environment``, by default those of the process, override the file. To reload, pass the running
+    node's configuration as ``held``. Only the keys that a running node reloads (marked ``Live``) are then taken from
+    the file.
 
     Raises:
         Misconfigured: The file cannot be read, is not TOML, or has unknown keys or invalid or contradictory values. It
-            is also raised if a running node would lose its last read token.
+        is also raised if a running node would lose its last read token.
     """
     file, notices, credentials = read_config_file(path, environment, None if held is None else held.file)
     found = build_config(file, path.absolute().parent, notices, credentials=credentials)
@@ -204,7 +208,7 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
     is_handed_over = bool(credentials) and identity.parent == Path(credentials)
     files = ReferencedFiles(
         folder,
-        Vault(identity, is_handed_over),
+        SecretFileDecryptor(identity, is_handed_over),
         used=set(),
         secret_keys={"http.tls_key"} if file.http.tls_key else set(),
     )
@@ -229,7 +233,7 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
             vault=files.vault,
             used=files.used,
             secret_keys=files.secret_keys,
-            timing=Timing(
+            timing=RaftTiming(
                 heartbeat=file.raft.heartbeat_ms / 1000,
                 election_min=file.raft.election_min_ms / 1000,
                 election_max=file.raft.election_max_ms / 1000,
@@ -255,9 +259,9 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
 
 
 def _load_read_tokens(files: ReferencedFiles, name: str) -> tuple[SecretString, ...]:
-    """Load the tokens from a sealed file, skipping lines that begin with ``#``.
+    """Load the tokens that authorize reads from the sealed file ``name``, skipping lines that begin with ``#``.
 
-    If no file is named, reads need no token.
+    If ``name`` is empty, return no tokens, which means that reads need no token.
     """
     lines = files.read_secret("http.read_tokens", name).splitlines()
     found = (word for line in lines if not line.lstrip().startswith("#") for word in line.split())
@@ -269,7 +273,8 @@ def _format_no_token_message(file: ConfigFile) -> str:
 
 
 def policy(path: Path) -> SecretPolicy:
-    """Load the policy from a file (docs/reference/policy.md).
+    """Load the secret policy, which says what requests may not contain, from the file ``path``
+    (docs/reference/policy.md).
 
     Raises:
         Misconfigured: The file cannot be read, or does not hold a policy.

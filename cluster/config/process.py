@@ -1,6 +1,6 @@
-"""Reads the environment variables that are not keys of `swoosh.toml`.
+"""Reads the environment variables that do not correspond to keys of `swoosh.toml`.
 
-They configure a node without a file, fault injection, and child processes.
+These variables configure a single node that has no configuration file, fault injection, and child processes.
 """
 
 from __future__ import annotations
@@ -21,9 +21,11 @@ _INSECURE_SIGNERS_VARIABLE = "SWOOSH_INSECURE_SIGNERS"
 
 
 class SingleNodeOptions(NamedTuple):
-    """Holds the options of a one-node cluster, which the variables of v1.0.0 configure if no file is given.
+    """Holds the options of a one-node cluster, which come from the environment variables of v1.0.0 if no configuration
+    file is given.
 
-    ``insecure`` is used at the first start only. The new cluster then accepts unsigned proposals.
+    ``insecure`` makes a new cluster accept unsigned proposals. It has an effect only at the first start, when the
+    cluster is created.
     """
 
     listen: Address
@@ -56,7 +58,9 @@ def read_single_node_options(variables: Mapping[str, str] = os.environ) -> Singl
 def load_single_node_config(
     path: Path, asked: SingleNodeOptions, variables: Mapping[str, str] = os.environ
 ) -> NodeConfig:
-    """Load the configuration of a single node. Its data is stored beside ``path``, one level below SWOOSH_WAL_DIR.
+    """Load the configuration of a one-node cluster from the file ``path``.
+
+    The node's data is stored in the same directory as that file, which is below SWOOSH_WAL_DIR.
 
     Raises:
         Misconfigured: The configuration is invalid, as for ``load_config``.
@@ -66,10 +70,12 @@ def load_single_node_config(
 
 
 def arm_failpoints(variables: Mapping[str, str] = os.environ) -> None:
-    """Read SWOOSH_FAILPOINT: ``name:nth`` kills the process when it reaches that failpoint for the nth time.
+    """Arm the failpoint that the variable SWOOSH_FAILPOINT names, for crash tests.
+
+    The value ``name:nth`` kills the process when it reaches the failpoint ``name`` for the nth time.
 
     Raises:
-        Misconfigured: the variable has another form.
+        Misconfigured: The variable has another form.
     """
     text = variables.get(FAILPOINT_VARIABLE, "")
     if not text:
@@ -83,8 +89,8 @@ def arm_failpoints(variables: Mapping[str, str] = os.environ) -> None:
 def create_system_clock(variables: Mapping[str, str] = os.environ) -> Clock:
     """Return the machine's clock. If SWOOSH_CLOCK_OFFSET_FILE is set, shift the clock by the milliseconds in that file.
 
-    The file is read each time the clock is, so a test can move the clock of a running node. While the file cannot be
-    read, the offset is zero.
+    The file is read again at every reading of the clock, so a test can move the clock of a running node. While the file
+    cannot be read, the offset is zero.
     """
     name = variables.get(CLOCK_OFFSET_FILE_VARIABLE, "")
     return ShiftedClock(lambda: _read_clock_offset_us(Path(name))) if name else SystemClock()
@@ -98,5 +104,5 @@ def _read_clock_offset_us(path: Path) -> int:
 
 
 def copy_env_variables(*names: str) -> dict[str, str]:
-    """Return those of the named environment variables that are set, for passing to a child process."""
+    """Return the value of each environment variable in ``names`` that is set, for passing to a child process."""
     return {name: os.environ[name] for name in names if name in os.environ}

@@ -17,8 +17,8 @@ from cluster.config.file import ConfigFile
 from cluster.config.keys import (
     ENV_VARIABLE_PREFIX,
     ConfigKey,
-    is_marked_live,
-    is_section,
+    is_config_section,
+    is_marked_live_reloadable,
     list_config_tables,
     split_annotated_type,
 )
@@ -32,15 +32,17 @@ V1_VARIABLE_KEYS = {"SWOOSH_LISTEN_ADDR": "http.listen", "SWOOSH_WAL_DIR": "data
 """Maps each environment variable of v1.0.0 to the configuration key that it sets."""
 _V1_DATABASE_VARIABLE_PREFIX = "SWOOSH_DATABASE_DB_"
 _CREDENTIALS_DIRECTORY_VARIABLE = "CREDENTIALS_DIRECTORY"
-"""This variable names the directory where systemd puts the files of `LoadCredential`."""
+"""Names the environment variable that holds the directory where systemd puts the files of `LoadCredential`."""
 _NON_CONFIG_VARIABLES = frozenset({FAILPOINT_VARIABLE, "SWOOSH_ENDPOINTS", "SWOOSH_TOKEN"})
 
 StructT = TypeVar("StructT", bound=msgspec.Struct)
 
 
 class ParsedConfigFile(NamedTuple):
-    """Holds the parsed file, notices for the operator, and the directory where a supervisor puts secrets, if there
-    is one.
+    """Holds a parsed `swoosh.toml`, and the notices for the operator that arose while it was read.
+
+    ``credentials`` is the directory where a supervisor such as systemd puts secrets, or is empty if there is no such
+    directory.
     """
 
     file: ConfigFile
@@ -51,9 +53,12 @@ class ParsedConfigFile(NamedTuple):
 def read_config_file(
     path: Path, environment: Mapping[str, str] | None, held: ConfigFile | None = None
 ) -> ParsedConfigFile:
-    """Read and validate the file. The variables in ``environment``, by default those of the process, override it.
+    """Read and validate the `swoosh.toml` at ``path``.
 
-    To reload, pass the running node's file as ``held``. Only live keys are then taken from the new file.
+    The variables in ``environment``, by default those of the process, override the file.
+
+    To reload, pass the running node's parsed file as ``held``. Only the keys that a running node reloads (marked
+    ``Live``) are then taken from the new file.
 
     Raises:
         Misconfigured: The file cannot be read, is not TOML, or has unknown keys or invalid or contradictory values.
@@ -96,9 +101,11 @@ def _map_variables_to_keys() -> Mapping[str, ConfigKey]:
 
 
 def _apply_env_overrides(document: dict[str, Any], variables: Mapping[str, str]) -> Iterator[str]:
-    """Put the values of variables into the document, and yield a notice for each variable that sets nothing.
+    """Override keys of the parsed TOML ``document`` with the values of the SWOOSH_* environment ``variables``.
 
-    An unknown variable is not an error, because orchestrators add variables of their own.
+    Yield a notice for each such variable that sets no key.
+
+    An unknown variable is not an error, because container orchestrators add variables of their own.
     """
     overrides = _map_variables_to_keys()
     for name, text in sorted(variables.items()):
@@ -135,7 +142,7 @@ def _find_key_errors(table: Mapping[str, Any], section: type[msgspec.Struct], pr
         key = prefix + name
         if name not in fields:
             yield f"unknown key {key}; known here: {', '.join(fields)}"
-        elif is_section(kind := split_annotated_type(fields[name].type)[0]) and isinstance(value, dict):
+        elif is_config_section(kind := split_annotated_type(fields[name].type)[0]) and isinstance(value, dict):
             yield from _find_key_errors(value, kind, f"{key}.")
         else:
             try:
@@ -145,13 +152,15 @@ def _find_key_errors(table: Mapping[str, Any], section: type[msgspec.Struct], pr
 
 
 def _merge_live_keys(held: StructT, found: StructT) -> StructT:
-    """Return a copy of ``held`` whose live keys and tables are taken from ``found``."""
+    """Return a copy of the running node's configuration ``held``, in which the reloadable (``Live``) keys and
+    tables have the values from the newly read configuration ``found``.
+    """
     changes = {}
     for field in msgspec.structs.fields(held):
         kind, metas = split_annotated_type(field.type)
         old, new = getattr(held, field.name), getattr(found, field.name)
-        if is_marked_live(metas):
+        if is_marked_live_reloadable(metas):
             changes[field.name] = new
-        elif is_section(kind):
+        elif is_config_section(kind):
             changes[field.name] = _merge_live_keys(old, new)
     return msgspec.structs.replace(held, **changes)

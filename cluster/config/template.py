@@ -43,12 +43,12 @@ def render_config_file(
     replaces: str = "",
     private: bool = False,
 ) -> str:
-    """Render the configuration file of a node that lives in ``DIR/<node>/``.
+    """Return the text of the `swoosh.toml` for a node whose directory is ``DIR/<node>/``.
 
-    ``genesis.json`` and ``license.json`` are in ``DIR``.
+    The text expects ``genesis.json`` and ``license.json`` in ``DIR``.
 
-    With ``insecure``, callers of the WHOOSH-compatible routes need no token. ``replaces`` is the URL of a WHOOSH. Only
-    admins and invited keys may read from a ``private`` node.
+    With ``insecure``, callers of the WHOOSH-compatible routes need no token. ``replaces`` is the URL of a running
+    WHOOSH that the cluster will replace. With ``private``, only admins and invited keys may read from the node.
     """
     whoosh = (f"legacy_url = {json.dumps(replaces)}\n" if replaces else "") + (
         _INSECURE_WHOOSH_KEYS if insecure else ""

@@ -15,7 +15,10 @@ Address = tuple[str, int]
 
 
 def parse_address(text: str) -> Address:
-    """Split ``host:port``. Call it only on text that passed ``is_address`` or ``is_listen_address``."""
+    """Split ``text`` of the form ``host:port`` into the host and the port.
+
+    The text must already have passed ``is_address`` or ``is_listen_address``.
+    """
     host, _, port = text.rpartition(":")
     return host.strip("[]"), int(port)
 
@@ -23,13 +26,19 @@ def parse_address(text: str) -> Address:
 def is_address(text: str) -> bool:
     """Return whether the text has the form ``host:port``."""
     host, _, port = text.rpartition(":")
-    return _is_host(host.strip("[]")) and port.isascii() and port.isdecimal() and len(port) <= 5 and int(port) < 65_536
+    return (
+        _is_valid_host(host.strip("[]"))
+        and port.isascii()
+        and port.isdecimal()
+        and len(port) <= 5
+        and int(port) < 65_536
+    )
 
 
-def _is_host(text: str) -> bool:
-    """Return whether the text can be an IP address or a host name.
+def _is_valid_host(text: str) -> bool:
+    """Return whether ``text`` can be an IP address or a host name.
 
-    Container names may have underscores, and `*` means every interface.
+    Underscores are allowed, since container names may have them. So is `*`, which means every interface.
     """
     try:
         return bool(IPv6Address(text) if ":" in text else re.fullmatch(rb"[\w.*-]+", text.encode("idna")))

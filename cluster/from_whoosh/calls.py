@@ -1,4 +1,4 @@
-"""Counts the calls of WHOOSH's routes, their failures and their latency, on one node or on all."""
+"""Counts the calls of WHOOSH's routes, their failures and their latency, on one node or summed over all nodes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from msgspec.structs import replace
 LATENCY_BUCKETS_MS = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 60_000)
 
 
-class CallStats(msgspec.Struct, frozen=True):
+class WhooshCallStats(msgspec.Struct, frozen=True):
     """Counts the calls since one node's start, or sums the calls of several nodes.
 
     Attributes:
@@ -32,23 +32,28 @@ class CallStats(msgspec.Struct, frozen=True):
         """Return the number of all calls, including failed ones."""
         return sum(self.took)
 
-    def with_call_added(self, milliseconds: float, *, failed: bool) -> CallStats:
+    def with_call_added(self, milliseconds: float, *, failed: bool) -> WhooshCallStats:
         """Return a copy of the counts with one more call added."""
         place = bisect_left(LATENCY_BUCKETS_MS, milliseconds)
         took = tuple(count + (at == place) for at, count in enumerate(self.took))
         return replace(self, failed=self.failed + failed, took=took)
 
-    def __add__(self, other: CallStats) -> CallStats:
-        return CallStats(
+    def __add__(self, other: WhooshCallStats) -> WhooshCallStats:
+        return WhooshCallStats(
             failed=self.failed + other.failed,
             took=tuple(a + b for a, b in zip(self.took, other.took, strict=True)),
             untold=self.untold + other.untold,
             left_to_whoosh=self.left_to_whoosh + other.left_to_whoosh,
         )
 
-    def subtract_earlier(self, before: CallStats) -> CallStats:
-        """Return the counts of the calls since ``before``, which must come from the same start of the same node."""
-        return CallStats(self.failed - before.failed, tuple(a - b for a, b in zip(self.took, before.took, strict=True)))
+    def subtract_earlier(self, before: WhooshCallStats) -> WhooshCallStats:
+        """Return the failure and latency counts of the calls since the earlier counts ``before``.
+
+        Both counts must come from the same node, with no restart in between.
+        """
+        return WhooshCallStats(
+            self.failed - before.failed, tuple(a - b for a, b in zip(self.took, before.took, strict=True))
+        )
 
     @property
     def failed_percent(self) -> int:

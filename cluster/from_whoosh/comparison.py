@@ -1,12 +1,12 @@
-"""Compares shadow projects with WHOOSH's data, in rounds.
+"""Compares shadow projects, which are SWOOSH's in-memory copies of WHOOSH's projects, with WHOOSH's data, in rounds.
 
 A request and its effect in WHOOSH do not become visible at the same moment, and concurrent requests may take effect in
 either order. So a round looks for an order of the waiting events that explains WHOOSH's current data. A mismatch that
 cannot be explained within `patience_ms` is a difference. The shadow project then adopts WHOOSH's values, so that each
 difference counts once.
 
-The projects that WHOOSH has at the start, or after a gap, are adopted as they are. So a new leader can begin at any
-time, with the previous leader's record.
+The projects that WHOOSH has when the comparison starts, or resumes after a gap, are adopted as they are. So a new
+leader can take over the comparison at any time, with the previous leader's record.
 """
 
 from __future__ import annotations
@@ -31,14 +31,16 @@ from swoosh.merkle import MerkleMap
 from swoosh.state import BoardTask, ProjectRegions
 
 CONCURRENT_WINDOW_MS = 500
-"""Requests that arrived within this time may have taken effect in either order."""
+"""Is the time window within which requests to WHOOSH count as concurrent, so that they may have taken effect in any
+order.
+"""
 GRACE_PERIOD_MS = 2_000
 IDLE_POLL_INTERVAL_MS = 5_000
-"""WHOOSH is read at this interval while nothing changes."""
+"""Is the interval at which the comparison reads WHOOSH's data while no events or differences are pending."""
 OUTAGE_THRESHOLD_MS = 15_000
-"""After this long without an answer from WHOOSH, the comparison has a gap."""
-ZERO_DISTANCE = (False, False, 0)
-"""`_measure_state_distance` returns this value for two states that agree."""
+"""Is the time without a response from WHOOSH after which the comparison records a gap."""
+ZERO_STATE_DISTANCE = (False, False, 0)
+"""Is the value that `_measure_state_distance` returns for two project states that agree."""
 NEW_PROJECTS_PER_ROUND = 50
 REFUSALS_KEPT_MAX = 3
 
@@ -62,11 +64,11 @@ class ShadowProject(NamedTuple):
 
 
 class EventReplayResult(NamedTuple):
-    """Holds the state that matches WHOOSH's best, the events that it includes, and the events that WHOOSH may still
-    apply.
+    """Holds the result of applying mirrored events to a shadow project.
 
-    ``refusals`` lists SWOOSH's refusals. ``is_overdue`` is true if an event is included although WHOOSH shows no effect
-    of it.
+    ``regions`` is the resulting state, which matches WHOOSH's state as closely as possible. ``included`` lists the
+    events that were applied, and ``waiting`` lists the events that WHOOSH may still apply. ``refusals`` lists SWOOSH's
+    refusals. ``is_overdue`` is true if an event was applied although WHOOSH shows no effect of that event.
     """
 
     regions: ProjectRegions
@@ -83,7 +85,9 @@ class WhooshListing(NamedTuple):
     tasks: JsonDocuments
 
     def find_event_project(self, event: MirroredEvent) -> str:
-        """Return the id of the project that an event concerns, or an empty string if WHOOSH lists none."""
+        """Return the id of the WHOOSH project that ``event`` concerns, or an empty string if WHOOSH lists no
+        matching project.
+        """
         if event.task:
             return next((self._find_task_project(task) for task in self.tasks if str(task.get("id")) == event.task), "")
         for document in self.projects:
@@ -99,17 +103,21 @@ class WhooshListing(NamedTuple):
         return [task for task in self.tasks if self._find_task_project(task) == name]
 
     def _find_task_project(self, task: Mapping[str, Any]) -> str:
-        """Return the id of a task's project. If the task names none, find the project by its repository."""
+        """Return the id of the project to which WHOOSH's ``task`` belongs.
+
+        If the task names no project, find the project with the task's repository.
+        """
         named, where = lenient.get_text(task, "project_id", "council_id"), lenient.get_text(task, "repository")
         there = (legacy.get_project_id(each) for each in self.projects if where and each.get("repository") == where)
         return named or next(there, "")
 
 
 class ShadowComparison:
-    """Compares the shadow projects with WHOOSH, and records the results.
+    """Compares SWOOSH's shadow projects with WHOOSH's data, and records the results.
 
-    ``chart`` is the newest statechart of this build, since older ones lack steps for issues. With ``from_nothing``, all
-    of WHOOSH's data is compared, and the projects that it has at the start are not adopted.
+    ``chart`` must be the newest statechart of this build, since older statecharts lack the transitions for issues.
+    Normally, the projects that WHOOSH has at the start are adopted without comparison. With ``from_nothing``, they are
+    compared too.
     """
 
     def __init__(
@@ -136,9 +144,11 @@ class ShadowComparison:
             self.record = self.record.with_event_arrival(event.part, event.at_ms)
 
     async def run_round(self, read: DocumentReader, now_ms: int) -> None:
-        """Compare the projects that have new events, and occasionally one of the others.
+        """Run one round of the comparison with WHOOSH.
 
-        A short outage of WHOOSH leaves no gap, because the events wait.
+        Compare each project that has new events, and one other project in turn.
+
+        A short outage of WHOOSH leaves no gap in the comparison, because the events wait for a later round.
         """
         if self.is_settled and now_ms - self._read_ms < IDLE_POLL_INTERVAL_MS:
             return
@@ -168,17 +178,21 @@ class ShadowComparison:
 
     @property
     def is_settled(self) -> bool:
-        """Return whether nothing is waiting to be compared."""
+        """Return whether the comparison is idle: no event, new project or unconfirmed difference is waiting to be
+        compared.
+        """
         busy = (each.regions is None or each.waiting or each.seen for each in self._shadows.values())
         return not self._arrived and not any(busy)
 
     # --- which project ------------------------------------------------------------------------------------------------
 
     def _assign_events_to_projects(self, listed: WhooshListing, new: Mapping[str, dict[str, Any]], now_ms: int) -> None:
-        """Assign each new event to its project. WHOOSH may list a new task or project a moment later.
+        """Add each newly arrived event to the waiting events of its shadow project.
 
-        If a request names no id, WHOOSH gives the project one. ``new`` maps repositories to the projects that have just
-        appeared.
+        If WHOOSH does not list the event's task or project yet, keep the event for a later round.
+
+        If a request creates a project without naming an id, WHOOSH chooses the id. Such a project is looked up in
+        ``new``, which maps repositories to the projects that have just appeared.
         """
         arrived, self._arrived = self._arrived, []
         for event in arrived:
@@ -240,9 +254,9 @@ class ShadowComparison:
     async def _apply_in_arrival_order(
         self, name: str, here: ProjectRegions, events: Sequence[MirroredEvent]
     ) -> EventReplayResult:
-        """Apply all events in the order of their arrival.
+        """Apply all ``events`` to the shadow project's state ``here``, in the order of their arrival.
 
-        That usually reproduces WHOOSH's state, and is cheaper than a search.
+        This order usually reproduces WHOOSH's state, and is cheaper to try than searching for the best order.
         """
         for event in events:
             await self._clock.sleep(0)
@@ -252,7 +266,9 @@ class ShadowComparison:
     async def _apply_in_best_order(
         self, name: str, here: ProjectRegions, events: Sequence[MirroredEvent], there: ProjectRegions, now_ms: int
     ) -> EventReplayResult:
-        """Apply the events in the order that leads closest to WHOOSH's state."""
+        """Apply ``events`` to the shadow project's state ``here``, in the order that leads closest to WHOOSH's
+        state ``there``. Recent events that WHOOSH does not show yet are left waiting.
+        """
         waiting, included, refusals, is_overdue = list(events), list[MirroredEvent](), list[str](), False
         while waiting:
             await self._clock.sleep(0)
@@ -264,7 +280,7 @@ class ShadowComparison:
                 if after.refusal and is_young and find_differences(name, here, there):
                     break  # the request before it may come from another node a moment later
                 if (
-                    _measure_state_distance(waiting[0], here, after.regions) > ZERO_DISTANCE
+                    _measure_state_distance(waiting[0], here, after.regions) > ZERO_STATE_DISTANCE
                 ):  # it leads away from what WHOOSH holds
                     if is_young:
                         break  # WHOOSH may still be at it
@@ -277,9 +293,11 @@ class ShadowComparison:
     def _find_converging_events(
         self, name: str, here: ProjectRegions, events: Sequence[MirroredEvent], there: ProjectRegions
     ) -> Iterator[tuple[int, ShadowEventResult]]:
-        """Yield the position and the result of each event that leads closer to WHOOSH's state."""
+        """Yield the position and the result of each of ``events`` that brings the shadow project's state ``here``
+        closer to WHOOSH's state ``there``.
+        """
         for position, event in enumerate(events):
-            if (distance := _measure_state_distance(event, here, there)) > ZERO_DISTANCE:
+            if (distance := _measure_state_distance(event, here, there)) > ZERO_STATE_DISTANCE:
                 after = apply_shadow_event(self._chart, name, here, event)
                 if _measure_state_distance(event, after.regions, there) < distance:
                     yield position, after
@@ -288,9 +306,11 @@ class ShadowComparison:
 def _measure_state_distance(
     event: MirroredEvent, here: ProjectRegions, there: ProjectRegions
 ) -> tuple[bool, bool, int]:
-    """Measure how far two states are apart, ignoring the tasks that the event cannot change.
+    """Return a sortable measure of how much the project states ``here`` and ``there`` differ, ignoring the tasks that
+    ``event`` cannot change.
 
-    A state that lacks the project, or the event's task, is further away than any state that has it.
+    The distance is greatest if only one state has the project, and next greatest if only one state has the event's
+    task. Otherwise it is the number of differing fields.
     """
     name = event.task_name
     ours, theirs = ({name: each.tasks.entries[name]} if name in each.tasks.entries else {} for each in (here, there))
@@ -301,7 +321,11 @@ def _measure_state_distance(
 
 
 def _add_tasks_without_issue(here: ProjectRegions, there: ProjectRegions) -> ProjectRegions:
-    """Add WHOOSH's new tasks that have no issue address, as open tasks. No request can be matched with them."""
+    """Return the shadow project ``here`` with an open task for each new task in WHOOSH's state ``there`` that has no
+    issue address.
+
+    Such tasks must be adopted, because no mirrored request can be matched with them.
+    """
     listed, held = there.tasks.entries.entries(), here.tasks.entries
     return _update_board_tasks(
         here, [(name, BoardTask(task.title)) for name, task in listed if not (task.source or name in held)]
@@ -309,7 +333,10 @@ def _add_tasks_without_issue(here: ProjectRegions, there: ProjectRegions) -> Pro
 
 
 def _clear_issue_details(here: ProjectRegions) -> ProjectRegions:
-    """Forget labels and priorities once they have been compared. People change them later, at the forge."""
+    """Return the shadow project ``here`` without the labels and priorities of its tasks' issues.
+
+    These values are compared only once, because people may change them later at the forge.
+    """
     held = here.tasks.entries.entries()
     return _update_board_tasks(here, [(name, replace(task, issue=UNSET)) for name, task in held if task.issue])
 
@@ -319,8 +346,8 @@ def _update_board_tasks(here: ProjectRegions, tasks: Iterable[tuple[str, BoardTa
 
 
 def _assign_task_names(events: Sequence[MirroredEvent], there: ProjectRegions) -> list[MirroredEvent]:
-    """Give each issue's event the name of the task that WHOOSH created for it, since agents will claim the task
-    under that name.
+    """Return ``events``, with each event about an issue carrying the name of the task that WHOOSH created for that
+    issue. Agents will later claim the task under that name.
     """
     names = {task.source: name for name, task in there.tasks.entries.entries() if task.source}
     return [replace(event, task=names.get(event.issue_address, event.task)) for event in events]

@@ -1,6 +1,7 @@
-"""Translates a copy of a request to WHOOSH into a transition, for the comparison (comparison.py).
+"""Translates a copy of a request to WHOOSH into a transition, for the comparison with WHOOSH (comparison.py).
 
-The bodies are read by the functions that read them when SWOOSH is called itself, so both ways understand them alike.
+A request's body is parsed by the same functions as when SWOOSH serves that request itself, so that a copy and a real
+call are understood alike.
 """
 
 from __future__ import annotations
@@ -16,20 +17,20 @@ from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import MirroredEvent
-from cluster.from_whoosh.parts import WHOOSH_PARTS, PartName
+from cluster.from_whoosh.parts import WHOOSH_PARTS, WhooshPartName
 from cluster.http import responses
 from cluster.http.whoosh import briefs, councils, issues, results, teams, webhooks
 from cluster.http.whoosh.results import ReportedTaskOutcome
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import PREFIX, WhooshSettings
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX, WhooshSettings
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
 
 
 class MirroredRequest(NamedTuple):
-    """Holds a copy of a request, and its arrival time in milliseconds since 1970."""
+    """Holds a copy of a request that was sent to WHOOSH, and the request's arrival time in milliseconds since 1970."""
 
     at_ms: int
     method: str
@@ -38,12 +39,14 @@ class MirroredRequest(NamedTuple):
 
     @property
     def may_change_projects(self) -> bool:
-        """Return whether the request may change a project. Reads and agents' reports cannot."""
+        """Return whether the request may change a project. Reads and agents' status reports cannot change a project."""
         return self.method not in responses.READ_METHODS and not self.path.startswith("/api/v1/agents/")
 
 
 def translate_request(mirrored: MirroredRequest, whoosh: WhooshSettings) -> MirroredEvent | None:
-    """Translate a request into an event. Return None if SWOOSH also changes nothing for such a request.
+    """Translate the copy of a request to WHOOSH into an event for a shadow project.
+
+    Return None if SWOOSH would ignore such a request.
 
     Raises:
         Malformed: No transition corresponds to the request. The message gives the reason.
@@ -52,7 +55,7 @@ def translate_request(mirrored: MirroredRequest, whoosh: WhooshSettings) -> Mirr
     for pattern, read in _EVENT_BUILDERS_BY_PATH:
         path_match = re.fullmatch(pattern, path)
         if path_match is not None and mirrored.method == "POST":
-            fields = lenient.parse(mirrored.body)
+            fields = lenient.parse_json_object(mirrored.body)
             event = read(
                 whoosh, mirrored.at_ms, unquote(path_match["id"]) if "id" in path_match.groupdict() else "", fields
             )
@@ -63,8 +66,10 @@ def translate_request(mirrored: MirroredRequest, whoosh: WhooshSettings) -> Mirr
     raise Malformed(reason)
 
 
-def _find_event_part(event: MirroredEvent) -> PartName:
-    """Return the part of WHOOSH that makes this kind of change."""
+def _find_event_part(event: MirroredEvent) -> WhooshPartName:
+    """Return the part of WHOOSH's API (council, ingestion or execution) to which the transition of ``event``
+    belongs.
+    """
     region = event.transition.partition("_")[0].lower()
     return next((part for part in WHOOSH_PARTS if part == region), "council")
 
@@ -88,19 +93,24 @@ def _build_project_event(whoosh: WhooshSettings, now_ms: int, named: str, said: 
 
 def _build_role_claim_event(_: WhooshSettings, __: int, council: str, said: _BodyFields) -> MirroredEvent:
     role, agent = lenient.get_text(said, "role_name", "role", max_chars=limits.NAME_CHARS_MAX), _read_agent_id(said)
-    return MirroredEvent("COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, PREFIX + agent, council)
+    return MirroredEvent(
+        "COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, WHOOSH_PRINCIPAL_PREFIX + agent, council
+    )
 
 
 def _build_task_claim_event(_: WhooshSettings, __: int, task: str, said: _BodyFields) -> MirroredEvent:
     return MirroredEvent(
-        "EXECUTION_TASK_CLAIMED", {"task": legacy.derive_task_name(task)}, PREFIX + _read_agent_id(said), task=task
+        "EXECUTION_TASK_CLAIMED",
+        {"task": legacy.derive_task_name(task)},
+        WHOOSH_PRINCIPAL_PREFIX + _read_agent_id(said),
+        task=task,
     )
 
 
 def _build_completion_event(_: WhooshSettings, __: int, task: str, said: _BodyFields) -> MirroredEvent:
     inputs, principal, ending = (
         {"task": legacy.derive_task_name(task)},
-        PREFIX + _read_agent_id(said),
+        WHOOSH_PRINCIPAL_PREFIX + _read_agent_id(said),
         results.parse_task_outcome(said),
     )
     if ending is not ReportedTaskOutcome.COMPLETED:
@@ -116,11 +126,14 @@ def _build_completion_event(_: WhooshSettings, __: int, task: str, said: _BodyFi
 
 def _build_submission_event(_: WhooshSettings, __: int, team: str, said: _BodyFields) -> MirroredEvent:
     inputs = {"plan_hash": digest("legacy-plan", "none"), "artifacts": teams.parse_artifact_hashes(said)}
-    return MirroredEvent("EXECUTION_SUBMITTED", inputs, PREFIX + _read_agent_id(said), team)
+    return MirroredEvent("EXECUTION_SUBMITTED", inputs, WHOOSH_PRINCIPAL_PREFIX + _read_agent_id(said), team)
 
 
 def _build_ingestion_event(_: WhooshSettings, __: int, ___: str, said: _BodyFields) -> MirroredEvent:
-    """Build the event for an ingested issue. Only the issue is compared, since WHOOSH lists no other sources."""
+    """Build the event for a request that ingests an issue.
+
+    The event has the issue as its only source, since WHOOSH lists no other sources to compare with.
+    """
     issue = issues.parse_issue(said)
     return MirroredEvent(
         "INGESTION_SOURCES_RESOLVED",
@@ -135,7 +148,7 @@ def _build_webhook_event(whoosh: WhooshSettings, now_ms: int, _: str, said: _Bod
     event = WEBHOOK_READERS["gitea"].read_event(LenientJson(said))
     if briefs.is_design_brief(event):
         inputs = councils.build_creation_intent(
-            briefs.derive_brief_project_id(event), briefs.build_brief_council(whoosh, now_ms, event)
+            briefs.derive_brief_project_id(event), briefs.build_council_request_from_brief(whoosh, now_ms, event)
         ).inputs
         where = issues.list_repository_urls(said)
         return MirroredEvent(

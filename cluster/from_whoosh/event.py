@@ -1,8 +1,9 @@
 """Represents a mirrored WHOOSH request as a transition, and applies it to a shadow project.
 
 WHOOSH has no phases, and nobody votes, ingests or provisions for a shadow project. So before each event, the project is
-put in the phase that the event needs, with all agents present and all windows open. All other rules are those of the
-statechart. They decide whether SWOOSH would have accepted the request, and what it would have changed.
+put in the phase that the event needs, with all agents present and all windows open. Apart from that, the statechart's
+rules apply as usual. They decide whether SWOOSH would have accepted the request, and what the request would have
+changed.
 """
 
 from __future__ import annotations
@@ -13,9 +14,9 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.from_whoosh.legacy import derive_task_name, normalize_issue_address
-from cluster.from_whoosh.parts import PartName
+from cluster.from_whoosh.parts import WhooshPartName
 from cluster.http.whoosh.tasks import CLAIM_LEASE_MS
-from cluster.providers.whoosh_settings import PREFIX
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from swoosh import state
 from swoosh.catalog import SharedRegistry
 from swoosh.chart import Chart
@@ -49,7 +50,9 @@ from swoosh.state import (
 
 _NODE, _WINDOW = "shadow-node", "shadow"
 _PLACEHOLDER_TASK_ID = "shadow-task"
-"""An event's task has this id while the event is applied, because WHOOSH's ids are not valid on a board."""
+"""Is the id that an event's task has temporarily while the event is applied to a shadow project, because WHOOSH's
+task ids are not valid on a SWOOSH board.
+"""
 _SHADOW_REGISTRY = SharedRegistry(
     "shadow",
     FactBoard(),
@@ -80,11 +83,11 @@ class MirroredEvent(msgspec.Struct, frozen=True):
 
     transition: str
     inputs: dict[str, Any]
-    principal: str = PREFIX + "service"
+    principal: str = WHOOSH_PRINCIPAL_PREFIX + "service"
     project: str = ""
     task: str = ""
     repositories: tuple[str, ...] = ()
-    part: PartName = "council"
+    part: WhooshPartName = "council"
     at_ms: int = 0
     request: str = ""
     issue: IssueDetails | None = None
@@ -98,9 +101,9 @@ class MirroredEvent(msgspec.Struct, frozen=True):
 
     @property
     def task_name(self) -> str:
-        """Return the name of the event's task in a shadow project, if any.
+        """Return the name of the event's task in a shadow project, or an empty string if the event has no task.
 
-        An issue is named by its address until WHOOSH lists it.
+        Until WHOOSH lists a task for an issue, the task's name is derived from the issue's address.
         """
         return derive_task_name(self.task or self.issue_address)
 
@@ -111,9 +114,9 @@ class MirroredEvent(msgspec.Struct, frozen=True):
 
 
 class ShadowEventResult(NamedTuple):
-    """Holds the project after an event, and the reason why SWOOSH refused the event.
+    """Holds a shadow project's state after an event, and the reason why SWOOSH refused the event.
 
-    The reason is empty if SWOOSH accepted it.
+    ``refusal`` is empty if SWOOSH accepted the event.
     """
 
     regions: ProjectRegions
@@ -170,7 +173,7 @@ def _rename_task(regions: ProjectRegions, old: str, new: str) -> ProjectRegions:
 
 
 def replace_board_tasks(regions: ProjectRegions, entries: MerkleMap[BoardTask]) -> ProjectRegions:
-    """Return a copy of the project with these tasks on its board."""
+    """Return a copy of the project state ``regions`` whose board has the tasks ``entries``."""
     return replace(regions, tasks=replace(regions.tasks, entries=entries))
 
 
@@ -186,7 +189,7 @@ def _map_to_board_transition(regions: ProjectRegions, event: MirroredEvent) -> t
     if event.transition == "EXECUTION_TASK_CLAIMED":
         return "TASK_CLAIMED", {
             "task": _PLACEHOLDER_TASK_ID,
-            "agent": event.principal.removeprefix(PREFIX),
+            "agent": event.principal.removeprefix(WHOOSH_PRINCIPAL_PREFIX),
             "lease_ms": CLAIM_LEASE_MS,
         }
     if event.transition == "EXECUTION_TASK_RELEASED":
@@ -201,7 +204,9 @@ def _map_to_board_transition(regions: ProjectRegions, event: MirroredEvent) -> t
 
 
 class _SingleProjectView:
-    """Shows the reducer one project, in a cluster whose settings block no transition."""
+    """Gives the reducer a view of a cluster that contains only one shadow project, and whose settings block no
+    transition.
+    """
 
     registry = _SHADOW_REGISTRY
 

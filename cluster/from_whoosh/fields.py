@@ -1,4 +1,7 @@
-"""Lists the values of a project that are compared with WHOOSH. A new value is not compared until it is listed here."""
+"""Lists the fields of a project's state that are compared between SWOOSH and WHOOSH.
+
+A field is compared only if ``COMPARED_FIELDS`` lists it.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from cluster.from_whoosh.legacy import STATE_BY_WHOOSH_STATUS
-from cluster.from_whoosh.parts import PartName
+from cluster.from_whoosh.parts import WhooshPartName
 from cluster.node.indexes import STATUS
 from swoosh.hashing import digest
 from swoosh.state import BoardTask, ProjectRegions
@@ -24,7 +27,7 @@ class ComparedField(NamedTuple):
         needs_both: If it is true, an entry is compared only if both sides have it.
     """
 
-    part: PartName
+    part: WhooshPartName
     words: str
     read: Callable[[ProjectRegions], Mapping[str, str]]
     needs_both: bool = False
@@ -34,10 +37,12 @@ def _index_by_value(values: Iterable[str]) -> dict[str, str]:
     return {value: value for value in values}
 
 
-def _build_task_field(part: PartName, words: str, read: Callable[[BoardTask], str | None]) -> ComparedField:
-    """Build a field that compares one value of each task that both sides have.
+def _build_task_field(part: WhooshPartName, words: str, read: Callable[[BoardTask], str | None]) -> ComparedField:
+    """Build a compared field for one value of each task, such as the task's state.
 
-    ``read`` returns None if a side lacks the value.
+    Only tasks that both SWOOSH and WHOOSH have are compared.
+
+    ``read`` returns a task's value, or None if the task lacks that value.
     """
 
     def values(project: ProjectRegions) -> dict[str, str]:
@@ -55,7 +60,9 @@ def _format_task_labels(task: BoardTask) -> str | None:
 
 
 def _map_to_whoosh_state(task: BoardTask) -> str:
-    """Return the task's state as it would be read from WHOOSH, which has fewer states."""
+    """Return the state that ``task`` would appear to have if it were read from WHOOSH, which distinguishes fewer
+    task states than SWOOSH.
+    """
     return STATE_BY_WHOOSH_STATUS.get(STATUS[task.state], "OPEN")
 
 
@@ -90,23 +97,23 @@ COMPARED_FIELDS = {
         lambda project: _index_by_value(made for each in project.execution.submissions for made in each.artifacts),
     ),
 }
-"""Maps names to the compared fields. Other values are not compared, because WHOOSH lacks them or each side has its
-own.
+"""Lists the fields of a project that are compared between SWOOSH and WHOOSH, by name.
+
+Other fields are not compared, because WHOOSH lacks them, or because each system chooses its own value for them.
 """
 
 DifferenceKind = Literal["missing_here", "missing_there", "other_value"]
 
 
 class FieldDifference(msgspec.Struct, frozen=True):
-    """Describes one value that differs.
+    """Describes one value of a project that differs between SWOOSH and WHOOSH.
 
-    `item` names the entry of a map or list, `here` is SWOOSH's value, and `there` is WHOOSH's.
-
-    If SWOOSH refused the request that would have set the value, `cause` says why.
+    `item` names the entry of a map or list, `here` is SWOOSH's value, and `there` is WHOOSH's value. If SWOOSH refused
+    the request that would have set the value, `cause` says why.
     """
 
     project: str
-    part: PartName
+    part: WhooshPartName
     field: str
     item: str
     kind: DifferenceKind
@@ -117,7 +124,9 @@ class FieldDifference(msgspec.Struct, frozen=True):
 
 
 def find_differences(project: str, here: ProjectRegions, there: ProjectRegions) -> list[FieldDifference]:
-    """Return every compared value that differs. A project or an entry that one side lacks counts as one difference."""
+    """Return every compared value that differs between SWOOSH's state ``here`` and WHOOSH's state ``there`` of
+    ``project``. A project or an entry that one system lacks counts as one difference.
+    """
     absent = (here.meta.phase == "ABSENT", there.meta.phase == "ABSENT")
     if any(absent):
         whole_project: DifferenceKind = "missing_here" if absent[0] else "missing_there"

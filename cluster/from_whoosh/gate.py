@@ -1,9 +1,8 @@
-"""Decides when a part may be switched to SWOOSH.
+"""Decides when a part of WHOOSH's API may be switched to SWOOSH.
 
-That needs a period without differences, enough compared events, and both systems running.
-
-A difference or a gap in the comparison restarts that period. So does a new plan, so that its limits are set before the
-results are known. The leader keeps a premature switch out of the log.
+A switch needs a period without differences between the two systems, enough compared events, and both systems running. A
+difference or a gap in the comparison restarts that period. A new rollout plan restarts it too, so that the plan's
+limits are set before the results are known. The leader keeps a premature switch out of the log.
 """
 
 from __future__ import annotations
@@ -12,9 +11,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from cluster.from_whoosh.parts import WHOOSH_PARTS, PartName
+from cluster.from_whoosh.parts import WHOOSH_PARTS, WhooshPartName
 from cluster.from_whoosh.record import ComparisonSummary, PartComparison
-from cluster.proposals.chart_support import Objection
+from cluster.proposals.chart_support import LeaderObjection
 from swoosh.entry import Item, ProposalItem, SignedBatchItem
 from swoosh.hlc import duration_text
 from swoosh.machine import Machine
@@ -25,16 +24,16 @@ from swoosh.state import RolloutRegion
 SWITCH_GUARD_NAME = "part_agrees"
 
 
-def get_active_plan(held: RolloutRegion) -> RolloutPlan | None:
+def get_active_rollout_plan(held: RolloutRegion) -> RolloutPlan | None:
     """Return the active rollout plan, or None if there is none."""
     return msgspec.convert(held.plan, RolloutPlan) if held.plan else None
 
 
 def list_switch_obstacles(held: RolloutRegion, seen: PartComparison, now_ms: int) -> Iterator[str]:
-    """Yield the reasons why a part cannot be switched now, given its comparison. Yield nothing if it can be
-    switched.
+    """Yield the reasons why a part of WHOOSH's API cannot be switched to SWOOSH now, given that part's comparison
+    results ``seen``. Yield nothing if the part can be switched.
     """
-    plan = get_active_plan(held)
+    plan = get_active_rollout_plan(held)
     if plan is None or not held.planned_ms:
         yield "no plan is signed; `swoosh rollout resume rollout.yaml` does that"
         return
@@ -54,17 +53,22 @@ def list_switch_obstacles(held: RolloutRegion, seen: PartComparison, now_ms: int
         yield f"no event from WHOOSH's callers for {duration_text(2 * plan.period_seconds * 1000)}"
 
 
-def find_switch_objection(item: Item, machine: Machine, summary: ComparisonSummary, now_ms: int) -> Objection | None:
-    """Return an objection if the item switches a part too early. Return None if it may enter the log."""
+def find_switch_objection(
+    item: Item, machine: Machine, summary: ComparisonSummary, now_ms: int
+) -> LeaderObjection | None:
+    """Return an objection if the log ``item`` would switch a part of WHOOSH's API to SWOOSH too early.
+
+    Return None if the item may enter the log.
+    """
     for part in _find_switched_parts(item):
         reasons = list(list_switch_obstacles(machine.registry.cluster.rollout, summary[part], now_ms))
         if reasons:
-            return Objection(SWITCH_GUARD_NAME, f"{part} cannot be switched yet: {'; '.join(reasons)}")
+            return LeaderObjection(SWITCH_GUARD_NAME, f"{part} cannot be switched yet: {'; '.join(reasons)}")
     return None
 
 
-def _find_switched_parts(item: Item) -> Iterator[PartName]:
-    """Yield the parts that an item would route to SWOOSH."""
+def _find_switched_parts(item: Item) -> Iterator[WhooshPartName]:
+    """Yield the parts of WHOOSH's API that the proposals in the log ``item`` would switch to SWOOSH."""
     match item:
         case ProposalItem(sent=sent) if CLUSTER.encode() in sent and b"route." in sent:
             inputs = decode_proposal(sent).inputs or {}

@@ -1,8 +1,10 @@
-"""Captures requests together with WHOOSH's responses, and compares another system's responses with them byte for byte.
+"""Captures requests together with WHOOSH's responses, and compares another system's responses with the captured
+responses byte for byte.
 
-A capture file has one exchange per line. Some values differ each time, such as the time of a response. A *mask* names
-them. Each pattern comes with the complete list of fields that it may match, so a pattern that hides more than was
-intended is an error. A masked field is left out, so it may also be missing on one side.
+A capture file has one exchange per line. Some fields differ each time, such as the time of a response. A *mask* names
+those fields by patterns. Each pattern comes with the complete list of fields that it may match, so a pattern that hides
+more than was intended is an error. A masked field is left out of the comparison, so it may also be missing from one
+response.
 """
 
 from __future__ import annotations
@@ -23,20 +25,24 @@ CAPTURED_ENTRY_PATHS = {
     "projects": ("/api/v1/projects/{}", "/api/v1/councils/{}", "/api/v1/councils/{}/artifacts", "/api/v1/teams/{}"),
     "tasks": ("/api/v1/tasks/{}",),
 }
-"""Maps each list to the paths that are captured for each of its entries."""
+"""Maps each of WHOOSH's lists, projects and tasks, to the path templates that are requested and captured for each
+entry of that list.
+"""
 EXCERPT_CHARS = 60
 _JSON_WHITESPACE = re.compile(r"[ \t\r\n]*")
 _decode_json_value = json.JSONDecoder().raw_decode
 
 FieldMask = Mapping[str, Sequence[str]]
-"""Maps a pattern with * and ? to every field that it may match.
+"""Names the response fields that a comparison ignores.
+
+It maps a pattern with * and ? to every field that the pattern may match.
 
 A field is written like `tasks.claimed_by`, without list indexes.
 """
 
 
 class HttpExchange(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Holds a request, and its response if there was one.
+    """Holds an HTTP request, and its response once the request has been sent.
 
     ``at_ms`` is the time of the request in milliseconds since 1970.
     """
@@ -55,9 +61,10 @@ RequestSender = Callable[[HttpExchange], Awaitable[HttpExchange]]
 
 
 class ResponseMismatch(NamedTuple):
-    """Describes a response that differs from the captured one.
+    """Describes a response that differs from the captured response to the same request.
 
-    It names the differing part, and holds an excerpt of both texts.
+    ``what`` names the differing part, such as the status or the body. ``captured`` and ``now`` are excerpts of both
+    responses.
     """
 
     request: str
@@ -87,9 +94,9 @@ def format_exchanges(exchanges: Iterable[HttpExchange]) -> str:
 
 
 async def capture_responses(ask: RequestSender, requests: Sequence[HttpExchange] = ()) -> list[HttpExchange]:
-    """Send the requests and return them with their responses.
+    """Send ``requests`` with ``ask``, and return them with their responses.
 
-    If none are given, request each list and each entry of a list.
+    If ``requests`` is empty, request each list of WHOOSH's API, and then each project and task in those lists.
     """
     if requests:
         return [await ask(each) for each in requests]
@@ -112,10 +119,11 @@ def _parse_entry_ids(answer: str, kind: str) -> list[str]:
 async def compare_responses(
     captured: Iterable[HttpExchange], ask: RequestSender, mask: FieldMask
 ) -> list[ResponseMismatch]:
-    """Send each captured request again, and return every response that differs.
+    """Send each ``captured`` request again with ``ask``, and return a mismatch for every response that differs from the
+    captured response. Ignore the fields in ``mask``.
 
     Raises:
-        Malformed: The mask matches a field that it does not list.
+        Malformed: A pattern of the mask matches a field that the mask does not list.
     """
     found = []
     for each in captured:
@@ -143,10 +151,11 @@ def _excerpt_first_difference(before: str, after: str) -> tuple[str, str]:
 
 
 def remove_masked_fields(answer: str, mask: FieldMask) -> str:
-    """Remove the masked fields from a response, and leave every other character as it is.
+    """Remove the fields that ``mask`` names from the JSON response body ``answer``, and leave every other character as
+    it is.
 
     Raises:
-        Malformed: The mask matches a field that it does not list.
+        Malformed: A pattern of the mask matches a field that the mask does not list.
     """
     try:
         return _mask_json_value(answer, _skip_whitespace(answer, 0), "", mask)[0]
@@ -194,11 +203,12 @@ def _skip_whitespace(text: str, at: int) -> int:
     return at if found is None else found.end()
 
 
-def parse_mask(document: Any) -> FieldMask:
-    """Convert a JSON object to a mask.
+def parse_field_mask(document: Any) -> FieldMask:
+    """Convert the JSON object ``document`` to a ``FieldMask``, which names the response fields that a comparison
+    ignores.
 
     Raises:
-        Malformed: The object does not have the form of a mask.
+        Malformed: The object does not map patterns to lists of fields.
     """
     try:
         return msgspec.convert(document, dict[str, tuple[str, ...]])

@@ -21,7 +21,7 @@ from cluster.network.outbound import (
 )
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import PREFIX
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from swoosh import limits
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.hashing import digest
@@ -41,8 +41,9 @@ from swoosh.state import (
 
 ROWS_PER_PAGE = 500
 DocumentReader = Callable[[str], Awaitable[Any]]
-"""Reads a path of WHOOSH and returns its document, or None if WHOOSH has none. It raises `WhooshReadError` on
-failure.
+"""Is a function that reads a path of WHOOSH's API and returns the JSON document, or None if the path does not exist.
+
+The function raises `WhooshReadError` on failure.
 """
 
 
@@ -66,7 +67,9 @@ def build_whoosh_reader(node: Node, sockets: OutboundHttpTransport) -> DocumentR
 
 
 def parse_whoosh_response(path: str, status: int, body: bytes) -> dict[str, Any] | None:
-    """Parse the JSON object in a response of WHOOSH. Return None if the status says that it does not exist.
+    """Parse the JSON object in WHOOSH's response to a GET of ``path``.
+
+    Return None if ``status`` says that the resource does not exist.
 
     Raises:
         WhooshReadError: The response is an error, or is not a JSON object.
@@ -82,7 +85,7 @@ def parse_whoosh_response(path: str, status: int, body: bytes) -> dict[str, Any]
 
 
 async def read_all_pages(read: DocumentReader, name: str) -> list[dict[str, Any]]:
-    """Read all rows of a paginated list."""
+    """Read all rows of WHOOSH's paginated list ``/api/v1/NAME``, where NAME is ``name``."""
     found: list[dict[str, Any]] = []
     while True:
         document = await read(f"/api/v1/{name}?limit={ROWS_PER_PAGE}&offset={len(found)}") or {}
@@ -104,16 +107,19 @@ STATE_BY_WHOOSH_STATUS = {
 
 
 PROJECT_ID_FIELDS = ("id", "project_id", "council_id")
-"""WHOOSH gives the id of a project or council in one of these fields."""
+"""Lists the fields of WHOOSH's documents that may hold the id of a project or council."""
 
 
 def get_project_id(document: Mapping[str, Any]) -> str:
-    """Return the id of a project or council."""
+    """Return the id of the project or council that WHOOSH's ``document`` describes."""
     return lenient.get_text(document, *PROJECT_ID_FIELDS)
 
 
 def get_verbatim_id(document: Mapping[str, Any], *names: str) -> str:
-    """Return the first id in the named fields exactly as WHOOSH writes it, because WHOOSH accepts no other spelling."""
+    """Return the value of the first of the fields ``names`` that holds an id in ``document``.
+
+    Keep the id exactly as WHOOSH writes it, because WHOOSH accepts no other spelling.
+    """
     values = (document.get(name) for name in names)
     return next((str(each) for each in values if isinstance(each, str | int) and each != ""), "")
 
@@ -136,20 +142,23 @@ def build_project_regions(
             planned_roles=core,
             formation=Formation(tuple(sorted(optional)), lenient.get_time_ms(council, "formation_deadline")),
         ),
-        council=Council(claims={role: Claim(agent, PREFIX + agent) for role, agent in _list_role_holders(council)}),
+        council=Council(
+            claims={role: Claim(agent, WHOOSH_PRINCIPAL_PREFIX + agent) for role, agent in _list_role_holders(council)}
+        ),
         tasks=Tasks(entries=MerkleMap(board)),
         execution=Execution(
-            submissions=(SlurpSubmission("", "", tuple(sorted(map(lenient.artifact_hash, submitted))), ""),),
+            submissions=(SlurpSubmission("", "", tuple(sorted(map(lenient.derive_artifact_hash, submitted))), ""),),
         ),
     )
 
 
 def derive_task_name(theirs: str) -> str:
-    """Derive SWOOSH's name for a task from its WHOOSH id.
+    """Derive a valid SWOOSH task name from WHOOSH's task id ``theirs``.
 
-    SWOOSH's names have no spaces, and WHOOSH's ids begin with the project's id.
+    WHOOSH's task ids begin with the project's id, and so may contain spaces, which SWOOSH's names must not. Such an id
+    is percent-encoded, and an overlong name is shortened.
     """
-    name = theirs if lenient.is_name(theirs) else quote(theirs)
+    name = theirs if lenient.is_valid_name(theirs) else quote(theirs)
     return (
         name if len(name) <= limits.NAME_CHARS_MAX else lenient.derive_project_id(theirs)
     )  # cut, with a hash of the whole
@@ -173,9 +182,9 @@ def _list_role_holders(council: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 class ListedTask(NamedTuple):
-    """Holds a row of `GET /api/v1/tasks`.
+    """Holds one task as WHOOSH's route `GET /api/v1/tasks` lists it.
 
-    ``name`` is the task's id without the project's id, and ``address`` is the address of its issue.
+    ``name`` is the task's id without the project's id, and ``address`` is the URL of the task's issue.
     """
 
     id: str
@@ -199,19 +208,19 @@ class ListedTask(NamedTuple):
     @property
     def issue_number(self) -> str:
         """Return the number of the task's issue, taken from its address or else from its name."""
-        last = self.issue_key.rpartition("/")[2]
+        last = self.normalized_issue_address.rpartition("/")[2]
         return last if last.isdecimal() else self.name.removeprefix("issue-")
 
     @property
-    def issue_key(self) -> str:
-        """Return the address of the task's issue as `normalize_issue_address` normalizes it."""
+    def normalized_issue_address(self) -> str:
+        """Return the URL of the task's issue in its normalized form, which is the same for all URLs of that issue."""
         return normalize_issue_address(self.address)
 
 
 def normalize_issue_address(address: str) -> str:
-    """Reduce all addresses of one issue to the same string.
+    """Normalize the URL of an issue, so that all URLs of the same issue become equal.
 
-    Gitea's webhooks give one address for its page and one for its API.
+    Gitea's webhooks give two URLs for an issue: the URL of its web page, and its URL in the API.
     """
     return address.replace("/api/v1/repos/", "/", 1).rstrip("/")
 
@@ -242,9 +251,9 @@ def parse_task_row(row: Mapping[str, Any], project: str = "") -> ListedTask:
 def group_tasks_by_project(
     projects: Sequence[Mapping[str, Any]], tasks: Sequence[dict[str, Any]]
 ) -> dict[str, list[ListedTask]]:
-    """Group the tasks by the verbatim id of their project.
+    """Group WHOOSH's ``tasks`` by the id of their project, exactly as WHOOSH writes that id.
 
-    A task that names no project belongs to the project of its repository.
+    A task that names no project belongs to the project that has the task's repository.
     """
     owners = {
         lenient.get_text(each, "repository"): get_verbatim_id(each, *PROJECT_ID_FIELDS) for each in reversed(projects)
@@ -260,13 +269,15 @@ def group_tasks_by_project(
 
 
 def build_issue_details(labels: Sequence[str], priority: str) -> IssueDetails:
-    """Return an issue's labels and priority, cut to the limits of a task."""
+    """Return an issue's ``labels`` and ``priority`` as ``IssueDetails``, reduced to the number and length that a
+    task on a board allows.
+    """
     fitting = sorted({each for each in labels if len(each) <= limits.NAME_CHARS_MAX})
     return IssueDetails(0, tuple(fitting[: limits.ISSUE_LABELS_MAX]), priority[: limits.NAME_CHARS_MAX] or None)
 
 
 def hash_result_text(text: str) -> str:
-    """Hash a task's result, or return an empty string if there is none.
+    """Return the hash of a task's result ``text``, or an empty string if the text is empty.
 
     Results are compared by hash, since they may be long or contain a secret.
     """
@@ -277,11 +288,11 @@ def _convert_to_board_task(task: ListedTask) -> BoardTask:
     agent = "" if task.state == "OPEN" else task.agent
     return BoardTask(
         title=task.title,
-        source=task.issue_key,
+        source=task.normalized_issue_address,
         issue=build_issue_details(task.labels, task.priority),
         state=task.state,
         agent=agent,
-        owner=agent and PREFIX + agent,
+        owner=agent and WHOOSH_PRINCIPAL_PREFIX + agent,
         claims=int(bool(agent)),
         expires_ms=limits.HLC_MS_MAX,
         evidence=task.evidence,

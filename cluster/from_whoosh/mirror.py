@@ -1,9 +1,9 @@
-"""Receives copies of WHOOSH's requests on any node, and runs the comparison on the leader (comparison.py).
+"""Receives copies of WHOOSH's requests on any node, and runs the comparison with WHOOSH on the leader (comparison.py).
 
 The sender of a copy must never wait. So a copy is acknowledged before it is processed, and a full queue drops copies
-and reports that. Once a second, a follower sends its copies to the leader, and gets the record of the comparison back.
-So the next leader can continue with that record. When all nodes stop, the comparison starts over, since requests were
-missed.
+and reports the loss. Once a second, a follower sends its copies to the leader, and gets the record of the comparison
+back. So the next leader can continue with that record. When all nodes stop, the comparison starts over, since requests
+were missed.
 """
 
 from __future__ import annotations
@@ -40,7 +40,9 @@ _log = structlog.get_logger(__name__)
 
 
 class UnmappedRequest(msgspec.Struct, frozen=True):
-    """Describes a request that corresponds to no transition, and gives the reason."""
+    """Describes a mirrored request to WHOOSH that corresponds to no SWOOSH transition, and gives the reason in
+    ``cause``.
+    """
 
     at_ms: int
     request: str
@@ -48,10 +50,10 @@ class UnmappedRequest(msgspec.Struct, frozen=True):
 
 
 class MirroredBatch(msgspec.Struct, frozen=True):
-    """Holds the requests that a node has received since the last round.
+    """Holds the mirrored WHOOSH requests that a node has received since the last round of the comparison.
 
-    ``lost`` counts the copies that did not fit into its queue. ``record`` is set if the leader's record is shorter,
-    because the leader restarted before it got a copy.
+    ``lost`` counts the copies that did not fit into the node's queue. ``record`` is the node's own comparison record.
+    It is sent only if the leader's record has fewer compared events, as after the leader has restarted.
     """
 
     events: tuple[MirroredEvent, ...] = ()
@@ -83,12 +85,14 @@ class RequestMirror:
 
     @property
     def is_enabled(self) -> bool:
-        """Return whether a WHOOSH is configured to compare with."""
+        """Return whether the node is configured with the URL of a WHOOSH to compare with."""
         return bool(self._node.config.whoosh.legacy_url)
 
     @property
     def summary(self) -> ComparisonSummary:
-        """Return how far each part of SWOOSH agrees with WHOOSH."""
+        """Return the comparison's summary for each part of WHOOSH's API, which shows how well SWOOSH agrees with
+        WHOOSH.
+        """
         return self.record.summary
 
     def enqueue_copy(self, method: str, path: str, body: bytes) -> None:
@@ -103,11 +107,14 @@ class RequestMirror:
         self._bytes += len(body)
 
     def count_lost_copy(self) -> None:
-        """Count a copy that could not be queued."""
+        """Count a mirrored request that could not be queued, so that the comparison reports a gap."""
         self._lost += 1
 
     async def run(self) -> None:
-        """Run a round every second until cancelled. Log any error, because it must not stop the node."""
+        """Run one round of the comparison with WHOOSH every second, until cancelled.
+
+        Log errors instead of raising them, because a failed comparison must not stop the node.
+        """
         while self.is_enabled:
             await self._node.clock.sleep(ROUND_INTERVAL_SECONDS)
             try:
@@ -118,8 +125,9 @@ class RequestMirror:
                 self.record = self.record.with_gap(self._node.signer.now_ms, "the comparison failed; see the log")
 
     async def run_round(self) -> None:
-        """Compare once if this node is the leader. Otherwise, send the new requests to the leader and get its
-        record.
+        """If this node is the leader, run one round of the comparison with WHOOSH.
+
+        Otherwise, send the newly mirrored requests to the leader, and receive the leader's comparison record.
         """
         node, batch = self._node, await self.drain_queue()
         if node.raft.leader == node.config.node_id and node.health.caught_up:
@@ -134,7 +142,9 @@ class RequestMirror:
             await self._send_to_leader(node.raft.leader, batch)
 
     def add_batch(self, heard: MirroredBatch) -> None:
-        """Add the requests that this or another node has received to the comparison."""
+        """Add the batch ``heard`` of mirrored requests, which this node or another node has received, to the
+        comparison with WHOOSH.
+        """
         if self._comparison is None:
             self._comparison = ShadowComparison(self._node.machine.build, self.record, self._node.clock)
         comparison = self._comparison
@@ -149,7 +159,10 @@ class RequestMirror:
         self.record = comparison.record
 
     async def drain_queue(self) -> MirroredBatch:
-        """Translate the queued copies into a batch, which also includes the events that could not be sent earlier."""
+        """Translate the queued copies of WHOOSH's requests into a batch of events.
+
+        Include the events that could not be sent to the leader earlier.
+        """
         events, unmapped, record = list(self._unsent.events), list(self._unsent.unmapped), self._unsent.record
         lost, self._lost = self._unsent.lost + self._lost, 0
         while self._queue and len(events) < QUEUE_MAX:
@@ -179,15 +192,20 @@ class RequestMirror:
     # --- routes -------------------------------------------------------------------------------------------------------
 
     def build_routes(self) -> list[web.RouteDef]:
-        """Return the HTTP routes for clients."""
+        """Return the HTTP routes that receive mirrored requests and report the results of the comparison with
+        WHOOSH.
+        """
         return [
-            web.get("/shadow", self.get_shadow),
-            web.get("/shadow/report", self.get_report),
-            web.post(MIRROR_PATH_PREFIX + "/{path:.*}", self.post_copy),
+            web.get("/shadow", self.get_shadow_summary),
+            web.get("/shadow/report", self.get_shadow_report),
+            web.post(MIRROR_PATH_PREFIX + "/{path:.*}", self.post_mirrored_request),
         ]
 
-    async def post_copy(self, request: web.Request) -> web.Response:
-        """Accept a copy of a request from a trusted proxy. The content of the copy never affects the response."""
+    async def post_mirrored_request(self, request: web.Request) -> web.Response:
+        """Accept a copy of a request to WHOOSH from a trusted proxy, and queue it for the comparison.
+
+        The content of the copy never affects the response.
+        """
         if not self.is_enabled:
             return responses.build_refusal_response(
                 Code.NOT_IMPLEMENTED, "there is no WHOOSH to compare with: set whoosh.legacy_url"
@@ -208,20 +226,24 @@ class RequestMirror:
             self.enqueue_copy(request.method, path, body)
         return responses.build_no_content_response()
 
-    async def get_shadow(self, _: web.Request) -> web.Response:
-        """Respond with the summary of each part. All counts are zero if nothing has been compared yet."""
+    async def get_shadow_summary(self, _: web.Request) -> web.Response:
+        """Respond with the comparison's summary for each part of WHOOSH's API.
+
+        All counts are zero if nothing has been compared yet.
+        """
         return responses.build_ok_response(msgspec.to_builtins(self.summary))
 
-    async def get_report(self, _: web.Request) -> web.Response:
-        """Respond with the full record: the summary, counts by field, examples, and the requests that could not be
-        compared.
+    async def get_shadow_report(self, _: web.Request) -> web.Response:
+        """Respond with the full record of the comparison with WHOOSH: the summary, the counts of differences by
+        field, examples, and the requests that could not be compared.
         """
         return responses.build_ok_response(msgspec.to_builtins(self.record))
 
     async def handle_peer_batch(self, _: web.Request, peer: str, heard: MirroredBatch) -> ComparisonRecord:
-        """Add another member's batch to the comparison, and return the record.
+        """Add the mirrored requests that another member has sent to the comparison with WHOOSH, and return the
+        comparison's record.
 
-        Refuse it unless this node is the leader.
+        Refuse the batch unless this node is the leader.
         """
         if self._node.raft.leader != self._node.config.node_id:
             raise Malformed("only the leader takes mirrored requests", Code.NOT_AUTHORISED)

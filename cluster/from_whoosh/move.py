@@ -1,11 +1,12 @@
 """Copies projects, councils and tasks between a WHOOSH and a cluster, in either direction.
 
-Both sides speak WHOOSH's protocol. So each item that the target lacks becomes a request to the target. Each round
-requests only the items that are still missing, so a repeated run creates no duplicates. Nothing is ever removed or
-replaced.
+Both systems speak WHOOSH's protocol. So each item that the target system lacks becomes a request to that system. Each
+round requests only the items that are still missing, so a repeated run creates no duplicates. Nothing is ever removed
+or replaced.
 
 A task goes to the board of its project, with its issue, claim and result. If the operator asks for Design Briefs, open
-tasks become items of those instead, and `swoosh worker run --brief-file` makes them the first plan.
+tasks become items of a Design Brief instead, and `swoosh worker run --brief-file` makes those items the project's first
+plan.
 """
 
 from __future__ import annotations
@@ -29,23 +30,28 @@ from swoosh.state import ProjectRegions
 from swoosh.task_ids import derive_task_id
 
 COPY_ROUNDS_MAX = 5
-"""Agents, projects, roles, tasks and results need one round each, because each depends on the one before."""
+"""Is the largest number of rounds in which data is copied between WHOOSH and a cluster.
+
+Agents, projects, roles, tasks and results need one round each, because each kind of item depends on the previous kind.
+"""
 UNKNOWN_AGENT = "unknown"
-"""This agent completes a task that is listed as completed without an agent. Otherwise the task would be done again."""
+"""Is the agent name under which a task is completed at the target system if the source lists the task as completed
+without an agent. Without a completion, agents would do the task again.
+"""
 _ISSUE_ADDRESS_PATTERN = re.compile(r"/issues/.|[-/=#][0-9]+$")
 
 
 class TaskDestination(Enum):
-    """Says where missing tasks are copied to."""
+    """Says where a migration copies missing tasks: to the cluster's boards, into Design Briefs, or back to WHOOSH."""
 
     BOARD = auto()
     BRIEF = auto()
     WHOOSH = auto()
 
 
-class ProjectData(NamedTuple):
-    """Holds one system's data about a project: the response about its council, the regions derived from that, and
-    its tasks.
+class MigrationProjectData(NamedTuple):
+    """Holds the data that WHOOSH or a cluster has about one project: the response about the project's council, the
+    regions derived from that response, and the project's tasks.
     """
 
     council: Mapping[str, Any]
@@ -53,23 +59,24 @@ class ProjectData(NamedTuple):
     tasks: Sequence[ListedTask]
 
 
-class SystemData(NamedTuple):
-    """Holds the data of one system: its projects under its own ids, and the registration data of its agents.
+class MigrationSystemData(NamedTuple):
+    """Holds the data of WHOOSH or of a cluster for a migration: the system's projects under that system's own ids, and
+    the registration data of its agents.
 
-    WHOOSH's ids may contain any characters. `lenient.derive_project_id` turns one into the cluster's id, and leaves the
-    cluster's own ids as they are. So two ids mean the same project if it turns both into the same id.
+    WHOOSH's project ids may contain any characters. `lenient.derive_project_id` turns such an id into the cluster's id,
+    and leaves the cluster's own ids unchanged. So two ids mean the same project if that function gives the same result
+    for both.
     """
 
-    projects: Mapping[str, ProjectData]
+    projects: Mapping[str, MigrationProjectData]
     agents: Mapping[str, Mapping[str, Any]]
 
 
 class MigrationStep(NamedTuple):
-    """Describes one missing item, what it becomes at the target, and the request that creates it.
+    """Describes one item that a migration's target system lacks, what the item becomes there, and the request that
+    creates it.
 
-    If there is no request, an operator has to act.
-
-    ``adds`` is the task that the step adds.
+    If ``request`` is None, an operator has to add the item. ``adds`` is the task that the step adds, if any.
     """
 
     project: str
@@ -80,15 +87,18 @@ class MigrationStep(NamedTuple):
 
 
 StepResults = dict[MigrationStep, str]
-"""Maps each step to its result."""
+"""Maps each step of a migration to the text of its result, such as "done" or the reason for a refusal."""
 
 
 async def read_system_data(
-    read: DocumentReader, *, like: SystemData | None = None, of_cluster: bool = False
-) -> SystemData:
-    """Read all data of one system, or only the projects that `like` also has.
+    read: DocumentReader, *, like: MigrationSystemData | None = None, of_cluster: bool = False
+) -> MigrationSystemData:
+    """Read the projects, councils, tasks and agents of WHOOSH or of a cluster.
 
-    ``of_cluster`` says that the system is a cluster, where earlier releases may have stored issues only as sources.
+    If ``like`` is given, read only the projects that ``like`` also has.
+
+    Set ``of_cluster`` if the system is a cluster. Issues that earlier releases stored there only as ingested sources
+    are then returned as tasks.
     """
     wanted = None if like is None else set(map(lenient.derive_project_id, like.projects))
     agents = {lenient.get_text(each, "agent_id", "id"): each for each in await read_all_pages(read, "agents")}
@@ -99,10 +109,10 @@ async def read_system_data(
         if not name.strip() or (wanted is not None and lenient.derive_project_id(name) not in wanted):
             continue
         council = await read(f"/api/v1/councils/{quote(name, safe='')}") or {}
-        project = ProjectData(council, legacy.build_project_regions(council, (), ()), tasks.get(name, ()))
+        project = MigrationProjectData(council, legacy.build_project_regions(council, (), ()), tasks.get(name, ()))
         stored = _find_issues_without_task(await _read_ingested_sources(read, name), project) if of_cluster else ()
         found[name] = project._replace(tasks=[*project.tasks, *stored])
-    return SystemData(found, agents)
+    return MigrationSystemData(found, agents)
 
 
 async def _read_ingested_sources(read: DocumentReader, name: str) -> tuple[str, ...]:
@@ -110,9 +120,11 @@ async def _read_ingested_sources(read: DocumentReader, name: str) -> tuple[str, 
     return tuple(state.get("projection", {}).get("Ingestion", {}).get("SourceSet", ()))
 
 
-def _find_issues_without_task(sources: Sequence[str], held: ProjectData) -> Iterator[ListedTask]:
-    """Yield a task for each source that looks like an issue and has no task yet."""
-    known = {task.issue_key for task in held.tasks}
+def _find_issues_without_task(sources: Sequence[str], held: MigrationProjectData) -> Iterator[ListedTask]:
+    """Yield a task for each of a project's ingested ``sources`` that looks like the URL of an issue, and that has
+    no task in the project ``held`` yet.
+    """
+    known = {task.normalized_issue_address for task in held.tasks}
     for key, source in {legacy.normalize_issue_address(each): each for each in sources}.items():
         if (
             key in known or source.startswith("git+") or not _ISSUE_ADDRESS_PATTERN.search(key)
@@ -126,11 +138,13 @@ def _find_issues_without_task(sources: Sequence[str], held: ProjectData) -> Iter
 
 
 async def copy_missing_items(
-    held: SystemData, target: DocumentReader, ask: RequestSender, results: StepResults, to: TaskDestination
+    held: MigrationSystemData, target: DocumentReader, ask: RequestSender, results: StepResults, to: TaskDestination
 ) -> None:
-    """Create at the target the items that only the source has, until nothing more can be done.
+    """Create in the ``target`` system the items that only the source system's data ``held`` has.
 
-    ``results`` is kept up to date, so that the caller knows which steps were done if this fails.
+    Repeat that in rounds until no further item can be created.
+
+    Record each step's result in ``results`` at once, so that the caller knows which steps were done if the copy fails.
     """
     for _ in range(COPY_ROUNDS_MAX):
         due = list(plan_migration_steps(held, await read_system_data(target, like=held), to))
@@ -138,15 +152,19 @@ async def copy_missing_items(
         for step in due:
             results.setdefault(step, "for an operator" if step.request is None else "not done")
         for step in new:
-            await _execute_step(step, ask, results)
+            await _execute_migration_step(step, ask, results)
         if not new:
             break
         changed = {step.project for step in new}
         held = held._replace(projects={name: each for name, each in held.projects.items() if name in changed})
 
 
-async def _execute_step(step: MigrationStep, ask: RequestSender, results: StepResults) -> None:
-    """Send a step's request. Give a new task its claim and result at once, so that agents hardly ever see it open."""
+async def _execute_migration_step(step: MigrationStep, ask: RequestSender, results: StepResults) -> None:
+    """Send the request of a migration ``step``, and record its result in ``results``.
+
+    If the step adds a task, also send the task's claim and result at once, so that agents hardly ever see the task as
+    open.
+    """
     assert step.request is not None
     answer = await ask(step.request)
     results[step] = (
@@ -160,12 +178,12 @@ async def _execute_step(step: MigrationStep, ask: RequestSender, results: StepRe
         return
     if step.adds is not None and results[step] == "done" and (added := _read_response_field(answer, "task_id")):
         for later in _plan_progress_steps(step.project, step.adds, step.adds._replace(id=added, status="open")):
-            await _execute_step(later, ask, results)
+            await _execute_migration_step(later, ask, results)
 
 
 def _read_response_field(answer: HttpExchange, name: str) -> str:
     try:
-        return legacy.get_verbatim_id(lenient.parse(answer.answer.encode(errors="replace")), name)
+        return legacy.get_verbatim_id(lenient.parse_json_object(answer.answer.encode(errors="replace")), name)
     except Malformed:
         return ""
 
@@ -174,21 +192,29 @@ def _read_response_field(answer: HttpExchange, name: str) -> str:
 
 
 class _ProjectPair(NamedTuple):
-    """Holds a project's data on both sides. ``name`` is its id at the source, and ``known`` is its id at the target."""
+    """Holds one project's data in both systems of a migration.
+
+    ``name`` and ``held`` are the project's id and data in the source system. ``known`` and ``there`` are its id and
+    data in the target system.
+    """
 
     name: str
-    held: ProjectData
+    held: MigrationProjectData
     known: str
-    there: ProjectData
+    there: MigrationProjectData
 
 
-def plan_migration_steps(source: SystemData, target: SystemData, to: TaskDestination) -> Iterator[MigrationStep]:
-    """Yield a step for each item that the target lacks, in an order in which the items can be created."""
+def plan_migration_steps(
+    source: MigrationSystemData, target: MigrationSystemData, to: TaskDestination
+) -> Iterator[MigrationStep]:
+    """Yield a migration step for each item of the ``source`` system that the ``target`` system lacks, in an order
+    in which the items can be created.
+    """
     yield from _plan_agent_steps(source, target)
     ids = {lenient.derive_project_id(name): name for name in sorted(target.projects, key=_needs_derived_id)}
     for name, held in sorted(source.projects.items()):
         own = lenient.derive_project_id(name)
-        there = target.projects[ids[own]] if own in ids else ProjectData({}, ProjectRegions(), ())
+        there = target.projects[ids[own]] if own in ids else MigrationProjectData({}, ProjectRegions(), ())
         pair = _ProjectPair(name, held, ids.get(own, own), there)
         if own not in ids:
             council = "with its council" if to is TaskDestination.WHOOSH else "whose council the cluster forms"
@@ -203,16 +229,18 @@ def plan_migration_steps(source: SystemData, target: SystemData, to: TaskDestina
 
 
 def _needs_derived_id(name: str) -> bool:
-    """Return whether the cluster uses a different id for the project.
+    """Return whether the project id ``name`` is not valid in a cluster, so that the cluster uses an id derived from it.
 
-    If WHOOSH has a project under each id, this one is the original.
+    If WHOOSH has projects under both ``name`` and the derived id, the project with ``name`` is the original.
     """
     return lenient.derive_project_id(name) != name
 
 
-def _plan_agent_steps(source: SystemData, target: SystemData) -> Iterator[MigrationStep]:
-    """Yield a step for each missing agent that has registered or claims a role, since either side asks agents to
-    join councils.
+def _plan_agent_steps(source: MigrationSystemData, target: MigrationSystemData) -> Iterator[MigrationStep]:
+    """Yield a step that registers each agent which the ``target`` system lacks, and which has registered or claimed a
+    role in the ``source`` system.
+
+    Both systems must know the agents, since either system may ask agents to join councils.
     """
     claiming = {claim.agent for held in source.projects.values() for claim in held.regions.council.claims.values()}
     for agent in sorted((claiming | source.agents.keys()) - target.agents.keys()):
@@ -239,7 +267,8 @@ def _plan_task_steps(pair: _ProjectPair, to: TaskDestination) -> Iterator[Migrat
     numbers = {derive_task_id(each.name.removeprefix("issue-")) for each in pair.there.tasks}
     # Issues of several repositories may share a number. Those of the project's own go first, and keep theirs.
     for task in sorted(
-        pair.held.tasks, key=lambda task: not normalize_repository_address(task.issue_key).startswith(f"{own}/")
+        pair.held.tasks,
+        key=lambda task: not normalize_repository_address(task.normalized_issue_address).startswith(f"{own}/"),
     ):
         what = f"issue {task.address}" if task.id == task.address else f"task {task.id}"
         if task.id in matches:
@@ -254,10 +283,10 @@ def _plan_task_steps(pair: _ProjectPair, to: TaskDestination) -> Iterator[Migrat
 
 
 def _build_ingest_body(task: ListedTask, own: str, numbers: set[str]) -> dict[str, Any]:
-    """Build the request body that adds a task.
+    """Build the body of the request that adds ``task`` to the target system.
 
-    ``own`` is the normalized address of the project's repository. ``numbers`` holds the issue numbers in use, and the
-    task's number is added to it.
+    ``own`` is the normalized address of the project's repository. ``numbers`` holds the issue numbers that are already
+    in use in the project; this function adds the task's number to that set.
     """
     given = {"body": task.text, "url": task.address, "labels": task.labels, "priority": task.priority}
     issue = {
@@ -277,7 +306,9 @@ def _build_ingest_body(task: ListedTask, own: str, numbers: set[str]) -> dict[st
 
 
 def _plan_progress_steps(project: str, task: ListedTask, there: ListedTask) -> Iterator[MigrationStep]:
-    """Yield steps for the claim and the result that the task's counterpart at the target lacks."""
+    """Yield the migration steps that copy the claim and the result of ``task`` to ``there``, which is the same task
+    in the target system, if ``there`` lacks them.
+    """
     agent = task.agent or (UNKNOWN_AGENT if task.state == "DONE" else "")
     if not agent or task.state == "OPEN" or there.state == "DONE" or there.status == "cancelled":
         return
@@ -292,7 +323,7 @@ def _plan_progress_steps(project: str, task: ListedTask, there: ListedTask) -> I
         yield MigrationStep(project, what, "a completed task", _build_post_request(f"{path}/complete", result))
 
 
-def _build_project_body(name: str, held: ProjectData) -> dict[str, Any]:
+def _build_project_body(name: str, held: MigrationProjectData) -> dict[str, Any]:
     def roles(kind: str) -> list[dict[str, Any]]:
         described = ("agent_name", "description", "required_skills")
         return [
@@ -322,7 +353,8 @@ def _build_post_request(path: str, said: Mapping[str, Any]) -> HttpExchange:
 
 
 def build_design_briefs(results: StepResults) -> dict[str, str]:
-    """Build a Design Brief for each project that lacks open tasks.
+    """Build a Design Brief for each project whose open tasks are missing in the cluster, with one item for each such
+    task.
 
     Return the briefs by the project's id in the cluster.
     """

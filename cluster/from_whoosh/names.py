@@ -1,8 +1,9 @@
 """Translates SWOOSH's ids of projects and tasks to WHOOSH's ids, where they differ.
 
-A project may be called `Atlas Three` at WHOOSH. That is not a valid project id, so SWOOSH derives one
-(`lenient.derive_project_id`), and callers who get it use it from then on. WHOOSH only knows its own id, so calls that
-go there are translated. The same holds for the task of an issue, to which each side gives an id of its own.
+A project may be called `Atlas Three` at WHOOSH. That is not a valid project id, so SWOOSH derives a valid id
+(`lenient.derive_project_id`), and callers who receive the derived id use it from then on. WHOOSH knows only the
+original id, so calls that are forwarded to WHOOSH are translated. Task ids are translated too, since each system gives
+the task of an issue its own id.
 """
 
 from __future__ import annotations
@@ -25,11 +26,13 @@ from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh.errors import Malformed
 
 LOOKUP_TIMEOUT_SECONDS = 2.0
-"""Limits the time for reading WHOOSH's list, because a caller is waiting."""
+"""Limits the time for reading WHOOSH's list of projects or tasks to translate an id, because a caller is waiting
+for the response.
+"""
 LOOKUP_INTERVAL_SECONDS = 5.0
 _TASK_PATH_PATTERN = re.compile(r"/api/v1/tasks/([^/?]+)(.*)")
 _ID_WORD_PATTERN = re.compile(r"[a-z0-9._-]+")
-_DERIVED_ID_PATTERN = re.compile(rf"[a-z0-9][a-z0-9._-]*-[0-9a-f]{{{lenient.TAG_DIGITS}}}")
+_DERIVED_ID_PATTERN = re.compile(rf"[a-z0-9][a-z0-9._-]*-[0-9a-f]{{{lenient.PROJECT_ID_HASH_DIGITS}}}")
 
 
 class ProjectIdTranslator:
@@ -80,7 +83,10 @@ class TaskIdTranslator:
         self._looking = asyncio.Lock()
 
     async def translate_task_path(self, path: str) -> str | None:
-        """Return the path with WHOOSH's id of its task. Return None if it names no task that both sides have."""
+        """Return the request ``path`` with SWOOSH's task id replaced by WHOOSH's id of the same task.
+
+        Return None if the path names no task that both systems have.
+        """
         named = _TASK_PATH_PATTERN.fullmatch(path)
         found = None if named is None else tasks.find_task_by_id(self._node, unquote(named[1]))
         if named is None or found is None or found.name not in found.regions.tasks.entries:
@@ -92,7 +98,10 @@ class TaskIdTranslator:
         return f"/api/v1/tasks/{quote(self._theirs[ours], safe='')}{named[2]}" if ours in self._theirs else None
 
     async def _load_task_ids(self, ours: str, found: tasks.LocatedTask) -> None:
-        """Load WHOOSH's ids of all tasks of a project, unless a concurrent lookup has already found this task."""
+        """Look up WHOOSH's ids for all tasks in the project of the task ``found``.
+
+        Do nothing if a concurrent lookup has already translated that task's SWOOSH id ``ours``.
+        """
         async with self._looking:
             if ours in self._theirs:
                 return
@@ -118,7 +127,9 @@ class TaskIdTranslator:
 
 
 def _derive_candidate_ids(project: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the ids that a WHOOSH project may have in SWOOSH. One is derived from its id, and one from its name."""
+    """Yield the ids that WHOOSH's ``project`` may have in SWOOSH: the id derived from its WHOOSH id, and the id
+    derived from its name.
+    """
     for name in (
         legacy.get_verbatim_id(project, *legacy.PROJECT_ID_FIELDS),
         lenient.get_text(project, "name", "project_name"),

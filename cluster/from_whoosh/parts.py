@@ -1,5 +1,5 @@
-"""Defines the parts of WHOOSH that are switched separately, and decides whether WHOOSH or this cluster answers a
-call.
+"""Defines the parts of WHOOSH's API that can be switched to SWOOSH separately, and decides whether WHOOSH or this
+cluster answers a call.
 """
 
 from __future__ import annotations
@@ -9,17 +9,17 @@ from typing import Literal, get_args
 from swoosh import log_time
 from swoosh.machine import Machine
 
-PartName = Literal["council", "ingestion", "execution"]
-WHOOSH_PARTS: tuple[PartName, ...] = get_args(PartName)
+WhooshPartName = Literal["council", "ingestion", "execution"]
+WHOOSH_PARTS: tuple[WhooshPartName, ...] = get_args(WhooshPartName)
 
 RoutingMode = Literal["legacy", "shadow", "swoosh"]
-"""With `legacy`, WHOOSH answers.
+"""Says which system answers the calls of a part of WHOOSH's API.
 
-With `shadow`, WHOOSH answers and the call is compared. With `swoosh`, SWOOSH answers and forwards the change to WHOOSH,
-so that the switch can be undone.
+With `legacy`, WHOOSH answers. With `shadow`, WHOOSH answers, and SWOOSH's result for the call is compared with
+WHOOSH's. With `swoosh`, SWOOSH answers and forwards the change to WHOOSH, so that the switch can be undone.
 """
 
-_PART_BY_PATH_PREFIX: tuple[tuple[str, PartName], ...] = (
+_PART_BY_PATH_PREFIX: tuple[tuple[str, WhooshPartName], ...] = (
     ("/api/v1/tasks/ingest", "ingestion"),
     ("/webhooks/", "ingestion"),
     ("/api/v1/tasks", "execution"),
@@ -32,11 +32,13 @@ _PART_BY_PATH_PREFIX: tuple[tuple[str, PartName], ...] = (
     ("/api/v1/topology", "council"),
     ("/api/v1/assignments/", "council"),
 )
-"""Pairs each path prefix with the part that it belongs to. The first match wins."""
+"""Pairs each path prefix of WHOOSH's API with the part of the API that it belongs to. The first matching prefix
+wins.
+"""
 
 
-def find_part_for_path(path: str) -> PartName | None:
-    """Return the part that a path of WHOOSH belongs to.
+def find_part_for_path(path: str) -> WhooshPartName | None:
+    """Return the part of WHOOSH's API (council, ingestion or execution) to which ``path`` belongs.
 
     Return None for paths that SWOOSH does not replace, such as logins.
     """
@@ -45,8 +47,11 @@ def find_part_for_path(path: str) -> PartName | None:
     return next((part for begins, part in _PART_BY_PATH_PREFIX if path.startswith(begins)), None)
 
 
-def get_routing_mode(machine: Machine, part: PartName | None, now_ms: int) -> RoutingMode:
-    """Return how the calls of a part are routed now. Calls that belong to no part stay with WHOOSH."""
+def get_routing_mode(machine: Machine, part: WhooshPartName | None, now_ms: int) -> RoutingMode:
+    """Return the routing mode that says which system now answers the calls of ``part`` of WHOOSH's API.
+
+    If ``part`` is None, WHOOSH answers.
+    """
     if part is None:
         return "legacy"
     flag = machine.registry.cluster.flags.values.get(f"route.{part}")
@@ -55,8 +60,9 @@ def get_routing_mode(machine: Machine, part: PartName | None, now_ms: int) -> Ro
 
 
 def get_bypass_end_ms(machine: Machine, now_ms: int) -> int:
-    """Return the time until which all calls go to WHOOSH, in milliseconds since 1970. Return 0 if there is no
-    bypass.
+    """Return the end of the current bypass, during which WHOOSH answers all calls, in milliseconds since 1970.
+
+    Return 0 if no bypass is active.
     """
     flag = machine.registry.cluster.flags.values.get("bypass")
     if flag is None or flag.value != "on" or not log_time.has_clock_accepted_transition(machine.chart):

@@ -1,7 +1,7 @@
-"""Runs the migration from WHOOSH on one node (cluster/node/plugin.py), and serves `GET /rollout`, which shows its
-progress.
+"""Runs the migration from WHOOSH as a plugin of one node (cluster/node/plugin.py), and serves `GET /rollout`, which
+shows the migration's progress.
 
-The counters start at zero in each process. All data that must survive a restart is in the log.
+The call counters start at zero whenever the node starts. All data that must survive a restart is in the log.
 """
 
 from __future__ import annotations
@@ -13,34 +13,36 @@ from aiohttp import web
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from cluster.from_whoosh import gate, legacy, mirror, parts
-from cluster.from_whoosh.calls import CallStats
+from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.mirror import MIRRORED_BATCH_CALL, RequestMirror
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.record import ComparisonSummary, build_empty_summary
 from cluster.from_whoosh.stop_signs import StopSignMonitor
 from cluster.from_whoosh.to_whoosh import WhooshProxy
 from cluster.http import responses
-from cluster.http.members import MemberReports
+from cluster.http.members import MemberReportCollector
 from cluster.http.middleware import UNCHECKED_PATH_PREFIXES
 from cluster.http.request import METRICS_APP_KEY
 from cluster.network.outbound import OutboundHttpTransport
 from cluster.network.peer_calls import PeerConnections
 from cluster.node.node import Node
-from cluster.proposals.chart_support import Objection
+from cluster.proposals.chart_support import LeaderObjection
 from swoosh.entry import Item
 from swoosh.regions.registry import ROUTE_MODES
 
 
 class Plugin:
-    """Acts as a proxy in front of WHOOSH, and copies and compares its requests.
+    """Connects the migration from WHOOSH to a node.
 
-    Without `whoosh.legacy_url` there is no WHOOSH, and only the status routes do something.
+    The node then acts as a proxy in front of WHOOSH, and compares the results of WHOOSH's requests with SWOOSH's.
+
+    If `whoosh.legacy_url` is not set, the plugin only serves its status routes.
     """
 
     def __init__(
         self,
         node: Node,
-        member_reports: MemberReports,
+        member_reports: MemberReportCollector,
         sockets: OutboundHttpTransport,
         peers: PeerConnections | None = None,
     ) -> None:
@@ -55,10 +57,11 @@ class Plugin:
         )
         member_reports.plugin_data = lambda: msgspec.msgpack.encode(self.to_whoosh.calls)
 
-    def find_objection(self, item: Item) -> Objection | None:
-        """Return an objection if the item switches a part too early.
+    def find_objection(self, item: Item) -> LeaderObjection | None:
+        """Return an objection if the log ``item`` would switch a part of WHOOSH's API to SWOOSH too early, and
+        otherwise None.
 
-        This implements `cluster.node.plugin.Plugin.find_objection`.
+        This implements `cluster.node.plugin.NodePlugin.find_objection`.
         """
         now_ms = self._node.signer.now_ms
         return gate.find_switch_objection(item, self._node.machine, self.mirror.summary, now_ms) if self.url else None
@@ -66,7 +69,7 @@ class Plugin:
     def add_to_app(self, app: web.Application) -> None:
         """Add the migration's routes, metrics and middleware to the app.
 
-        This implements `cluster.node.plugin.Plugin.add_to_app`.
+        This implements `cluster.node.plugin.NodePlugin.add_to_app`.
         """
         app[METRICS_APP_KEY].register_collector(self._collect_metrics)
         app[UNCHECKED_PATH_PREFIXES] += (mirror.MIRROR_PATH_PREFIX,)
@@ -74,25 +77,30 @@ class Plugin:
         if self.url:
             self.to_whoosh.add_middleware(app)
 
-    async def _fetch_calls_by_node_start(self) -> dict[str, CallStats]:
-        """Fetch the call counts of all members that respond and have a WHOOSH, keyed by the id of each node's start."""
+    async def _fetch_calls_by_node_start(self) -> dict[str, WhooshCallStats]:
+        """Fetch the counts of calls to WHOOSH's routes from all responding members that are configured with a WHOOSH.
+
+        Each key identifies a node together with the time at which that node started.
+        """
         return {calls.start: calls for calls in (await self._fetch_calls_by_member()).values() if calls.start}
 
-    async def _fetch_calls_by_member(self) -> dict[str, CallStats]:
+    async def _fetch_calls_by_member(self) -> dict[str, WhooshCallStats]:
         reports = await self._member_reports.fetch_reports()
-        return {member: msgspec.msgpack.decode(each.plugin_data, type=CallStats) for member, each in reports.items()}
+        return {
+            member: msgspec.msgpack.decode(each.plugin_data, type=WhooshCallStats) for member, each in reports.items()
+        }
 
     async def get_rollout(self, _: web.Request) -> web.Response:
-        """Respond with the rollout state as this node knows it, and with the changes and calls that all nodes have
-        counted since they started.
+        """Respond with the state of the rollout as this node knows it, and with the counts of calls to WHOOSH's routes
+        since each node started.
 
-        ``age_s`` says how old that state may be if the node is cut off. In ``calls``, `nodes` names the nodes with a
-        WHOOSH, and `missing` names those that did not respond.
+        ``age_s`` says how old that state may be if the node is cut off. In ``calls``, `nodes` names the nodes that are
+        configured with a WHOOSH, and `missing` names the nodes that did not respond.
         """
         node, machine, now_ms = self._node, self._node.machine, self._node.signer.now_ms
         rollout, summary, local_calls = machine.registry.cluster.rollout, self.mirror.summary, self.to_whoosh.calls
         calls = await self._fetch_calls_by_member() | {node.config.node_id: local_calls}
-        total_calls = sum(calls.values(), CallStats())
+        total_calls = sum(calls.values(), WhooshCallStats())
         return responses.build_ok_response(
             {
                 "replaces": self.url or None,
@@ -115,12 +123,12 @@ class Plugin:
                 },
                 "untold": total_calls.untold,
                 "left_to_whoosh": total_calls.left_to_whoosh,
-                "age_s": round(node.health.staleness_s(), 1) if node.health.caught_up else None,
+                "age_s": round(node.health.compute_staleness_seconds(), 1) if node.health.caught_up else None,
             }
         )
 
     def _get_routing_modes(self) -> dict[str, str]:
-        """Return the current routing mode of each part."""
+        """Return the current routing mode of each part of WHOOSH's API."""
         return {
             part: parts.get_routing_mode(self._node.machine, part, self._node.signer.now_ms) for part in WHOOSH_PARTS
         }
@@ -131,7 +139,7 @@ class Plugin:
 
 
 def _build_rollout_metrics(
-    routes: Mapping[str, str], halted: bool, summary: ComparisonSummary, calls: CallStats
+    routes: Mapping[str, str], halted: bool, summary: ComparisonSummary, calls: WhooshCallStats
 ) -> Iterator[Metric]:
     """Yield the metrics that show how far this cluster has replaced a running WHOOSH."""
     route = GaugeMetricFamily(
@@ -155,5 +163,9 @@ def _build_rollout_metrics(
 
 
 def example_metrics() -> Iterator[Metric]:
-    """Return all metrics with their labels, for the manual."""
-    return _build_rollout_metrics(dict.fromkeys(WHOOSH_PARTS, "swoosh"), False, build_empty_summary(), CallStats())
+    """Return an example of every metric of the WHOOSH migration with its labels, from which the manual lists the
+    metrics.
+    """
+    return _build_rollout_metrics(
+        dict.fromkeys(WHOOSH_PARTS, "swoosh"), False, build_empty_summary(), WhooshCallStats()
+    )

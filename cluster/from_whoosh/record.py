@@ -1,6 +1,6 @@
-"""Holds the results of the comparison.
+"""Defines the record that holds the results of comparing SWOOSH with WHOOSH.
 
-The leader writes the record, and the other members keep a copy to continue from.
+The leader writes the record. The other members keep a copy, so that a new leader can continue the comparison.
 """
 
 from __future__ import annotations
@@ -11,12 +11,14 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.from_whoosh.fields import FieldDifference
-from cluster.from_whoosh.parts import WHOOSH_PARTS, PartName
+from cluster.from_whoosh.parts import WHOOSH_PARTS, WhooshPartName
 
 EXAMPLES_KEPT_MAX = 200
 UNMAPPED_CAUSES_MAX = 100
 GAP_VISIBLE_MS = 10_000
-"""The comparison is reported as incomplete for this long after a gap, so that occasional polling notices the gap."""
+"""Is the time after a gap during which the comparison with WHOOSH is still reported as incomplete, so that a client
+that polls only occasionally notices the gap.
+"""
 
 
 class PartComparison(msgspec.Struct, frozen=True):
@@ -39,7 +41,7 @@ class PartComparison(msgspec.Struct, frozen=True):
     incomplete: bool = False
 
 
-ComparisonSummary = dict[PartName, PartComparison]
+ComparisonSummary = dict[WhooshPartName, PartComparison]
 
 
 def build_empty_summary() -> ComparisonSummary:
@@ -48,7 +50,9 @@ def build_empty_summary() -> ComparisonSummary:
 
 
 class UnmappedRequestCount(msgspec.Struct, frozen=True):
-    """Counts the requests that correspond to no transition for one cause, and names the newest of them."""
+    """Counts the mirrored WHOOSH requests that could not be translated into a transition for the same reason, and
+    names the newest such request.
+    """
 
     count: int
     request: str
@@ -72,19 +76,23 @@ class ComparisonRecord(msgspec.Struct, frozen=True):
     gap: str = ""
     gap_ms: int = 0
 
-    def with_event_arrival(self, part: PartName, at_ms: int) -> ComparisonRecord:
-        """Return a copy that records the arrival of an event."""
+    def with_event_arrival(self, part: WhooshPartName, at_ms: int) -> ComparisonRecord:
+        """Return a copy of the record which notes that an event for ``part`` of WHOOSH's API arrived at ``at_ms``."""
         return self._replace_part_fields(part, last_event_ms=max(at_ms, self.summary[part].last_event_ms))
 
-    def with_compared_events(self, parts: Iterable[PartName]) -> ComparisonRecord:
-        """Return a copy that counts one compared event for each of the given parts."""
+    def with_compared_events(self, parts: Iterable[WhooshPartName]) -> ComparisonRecord:
+        """Return a copy of the record that counts one more compared event for each item of ``parts``, which names
+        the part of WHOOSH's API of each event.
+        """
         record = self
         for part in parts:
             record = record._replace_part_fields(part, compared=record.summary[part].compared + 1)
         return record
 
     def with_differences(self, found: Iterable[FieldDifference]) -> ComparisonRecord:
-        """Return a copy that includes these differences."""
+        """Return a copy of the record that counts the differences ``found`` between SWOOSH and WHOOSH, and keeps
+        them as examples.
+        """
         record = self
         for each in found:
             kinds = record.counts.get(each.field, {})
@@ -99,22 +107,26 @@ class ComparisonRecord(msgspec.Struct, frozen=True):
         return record
 
     def with_unmapped_request(self, request: str, at_ms: int, cause: str) -> ComparisonRecord:
-        """Return a copy that counts a request which corresponds to no transition."""
+        """Return a copy of the record that counts a mirrored ``request`` which could not be translated into a
+        transition because of ``cause``.
+        """
         if cause not in self.unmapped and len(self.unmapped) >= UNMAPPED_CAUSES_MAX:
             cause = "other causes"
         count = self.unmapped[cause].count + 1 if cause in self.unmapped else 1
         return replace(self, unmapped={**self.unmapped, cause: UnmappedRequestCount(count, request, at_ms)})
 
     def with_gap(self, now_ms: int, why: str) -> ComparisonRecord:
-        """Return a copy that records a gap.
+        """Return a copy of the record which notes that the comparison has a gap at ``now_ms``, for the reason ``why``.
 
-        Some events were not compared, so the period without differences starts over.
+        A gap means that some events were not compared, so the time without differences starts over for every part.
         """
         parts = {name: replace(part, incomplete=True, clean_since_ms=0) for name, part in self.summary.items()}
         return replace(self, summary=parts, gap=why, gap_ms=now_ms)
 
     def with_completed_round(self, now_ms: int) -> ComparisonRecord:
-        """Return a copy that records a round which could read all the data that it needed."""
+        """Return a copy of the record which notes that a round of the comparison could read all of WHOOSH's data at
+        ``now_ms``. After a gap, this restarts the time without differences.
+        """
         is_shown = now_ms - self.gap_ms < GAP_VISIBLE_MS
         parts = {
             name: replace(part, incomplete=part.incomplete and is_shown, clean_since_ms=part.clean_since_ms or now_ms)
@@ -127,5 +139,5 @@ class ComparisonRecord(msgspec.Struct, frozen=True):
         """Return the number of compared events in all parts."""
         return sum(part.compared for part in self.summary.values())
 
-    def _replace_part_fields(self, name: PartName, **changes: int) -> ComparisonRecord:
+    def _replace_part_fields(self, name: WhooshPartName, **changes: int) -> ComparisonRecord:
         return replace(self, summary={**self.summary, name: replace(self.summary[name], **changes)})

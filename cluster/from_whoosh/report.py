@@ -1,6 +1,6 @@
-"""Formats the record of the comparison as tables for a terminal, or as an HTML page that can be shared.
+"""Formats the results of the comparison with WHOOSH as tables for a terminal, or as an HTML page that can be shared.
 
-The page needs no other file. Its texts come from callers of WHOOSH, so each is escaped.
+The page needs no other file. Its texts come from callers of WHOOSH, so every text is escaped.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ UNMAPPED_COLUMNS = ("NOT COMPARED BECAUSE", "COUNT", "NEWEST REQUEST")
 TableRows = list[tuple[str, ...]]
 
 
-def format_verdict(record: ComparisonRecord, now_ms: int) -> str:
-    """Say in one line whether both systems agree."""
+def format_comparison_verdict(record: ComparisonRecord, now_ms: int) -> str:
+    """Return one line that says whether SWOOSH and WHOOSH agree, and for how long they have agreed."""
     parts = record.summary.values()
     if not any(part.clean_since_ms for part in parts):
         return f"Nothing can be said yet: {record.gap or 'nothing was compared'}."
@@ -43,7 +43,7 @@ def format_verdict(record: ComparisonRecord, now_ms: int) -> str:
 
 
 def build_report_tables(record: ComparisonRecord) -> Iterator[tuple[tuple[str, ...], TableRows]]:
-    """Yield the columns and rows of each table that is not empty."""
+    """Yield the columns and rows of each table in the report on the comparison with WHOOSH. Leave out empty tables."""
     yield PART_COLUMNS, [_format_part_row(name, part) for name, part in record.summary.items()]
     counted: TableRows = [
         (_get_field_label(field), DIFFERENCE_LABELS[kind], str(count))
@@ -100,7 +100,7 @@ th, td {{ text-align: left; vertical-align: top; padding: .3rem .8rem; border-bo
 th, td:first-child {{ white-space: nowrap }}
 </style>
 <h1>SWOOSH compared with WHOOSH</h1>
-<p><strong>{escape(format_verdict(record, now_ms))}</strong></p>
+<p><strong>{escape(format_comparison_verdict(record, now_ms))}</strong></p>
 <p>As of {escape(_format_utc_time(now_ms))}. SWOOSH gets a copy of each request to WHOOSH and compares the results.</p>
 {shown}</html>
 """

@@ -1,8 +1,8 @@
 """Implements ``swoosh simulate whoosh``, a simulated WHOOSH for rehearsing the migration.
 
-It has WHOOSH's routes and a database of its own (simulated_records.py). It offers open roles to the agents that
-register, so `swoosh simulate agent` works with it. To see whether a comparison finds differences, inject faults with
-`--plant` or `PATCH /control`. Each fault affects one request that changes something.
+The simulated WHOOSH has WHOOSH's routes and a database of its own (simulated_records.py). It offers open roles to the
+agents that register, so `swoosh simulate agent` works with it. To see whether a comparison finds differences, inject
+faults with `--plant` or `PATCH /control`. Each fault affects one write request.
 """
 
 from __future__ import annotations
@@ -30,26 +30,34 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
 InjectedFault = Literal["lost", "extra", "changed", "late", "reordered"]
 INJECTABLE_FAULTS: tuple[InjectedFault, ...] = get_args(InjectedFault)
-"""Lists the faults that can be injected.
+"""Lists the faults that can be injected into the simulated WHOOSH.
 
 The caller always gets the normal response, but the database is changed differently.
 
-A `lost` change is not made. An `extra` fault adds a change that nobody requested. A `changed` fault stores another
-value. A `late` change is made after `late_seconds`, and a `reordered` one after the next change.
+With `lost`, the change is not made. With `extra`, a second change is made that nobody requested. With `changed`,
+another value is stored. With `late`, the change is made after `late_seconds`. With `reordered`, it is made after the
+next change.
 """
 ROLE_OFFER_INTERVAL_SECONDS = 2.0
 DEFAULT_CORE_ROLES = ("tech-lead", "developer")
 
 
 class WhooshFaultSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Lists the faults for the next changes in order, and sets the delay of a late change."""
+    """Holds the fault settings of the simulated WHOOSH.
+
+    ``plant`` lists the faults for the next write requests in order, and ``late_seconds`` is the delay of the fault
+    `late`.
+    """
 
     plant: tuple[InjectedFault, ...] = ()
     late_seconds: float = 3.0
 
 
 class SimulatedWhoosh:
-    """Applies requests to the database, with the injected faults. It does not handle connections."""
+    """Simulates WHOOSH by applying write requests to its database, distorted by any injected faults.
+
+    This class does not handle HTTP connections.
+    """
 
     def __init__(self, records: WhooshDatabase, behaviour: WhooshFaultSettings, clock: Clock) -> None:
         self.records, self.behaviour, self._clock = records, behaviour, clock
@@ -59,7 +67,9 @@ class SimulatedWhoosh:
         self._held_back: list[WhooshWriteRequest] = []
 
     def apply_with_next_fault(self, event: WhooshWriteRequest) -> WhooshJsonResponse:
-        """Apply an event, modified by the next injected fault if there is one."""
+        """Apply the write request ``event`` to the simulated WHOOSH's database, distorted by the next injected
+        fault if any is pending. Return the response that the request would get without the fault.
+        """
         fault, *rest = self.behaviour.plant or ("",)
         answer = self._apply_event(event, keep=fault not in ("lost", "changed", "late", "reordered"))
         if answer.status >= 300 or event.kind in ("register", "report"):
@@ -88,7 +98,10 @@ class SimulatedWhoosh:
 
 
 def alter_event_value(event: WhooshWriteRequest) -> WhooshWriteRequest:
-    """Return the event with another value: another agent, or another text if it has no agent."""
+    """Return the write request ``event`` with one value altered, for the injected fault `changed`.
+
+    The altered value is the result, the agent, the brief or the issue, depending on the request.
+    """
     said = dict(event.said)
     agent = get_first_text_field(said, "agent_id", "agent")
     if event.kind == "complete":
@@ -103,7 +116,9 @@ def alter_event_value(event: WhooshWriteRequest) -> WhooshWriteRequest:
 
 
 def build_extra_event(event: WhooshWriteRequest, records: WhooshDatabase) -> WhooshWriteRequest:
-    """Return a similar event that nobody requested."""
+    """Return an additional write request that resembles ``event`` but that nobody sent, for the injected fault
+    `extra`.
+    """
     if event.kind == "role":
         council = records.read_council(event.subject).document
         roles = [role for kind in ("core_roles", "optional_roles") for role in council[kind] if not role["agent_id"]]
@@ -131,11 +146,14 @@ EVENT_KIND_BY_PATH = {
     "/api/v1/agents/register": "register",
     "/api/v1/agents/{id}/status": "report",
 }
-"""Maps the path of each POST route to its kind of event."""
+"""Maps the path of each POST route of the simulated WHOOSH to the kind of write request that it makes."""
 
 
 def build_whoosh_app(whoosh: SimulatedWhoosh, clock: Clock) -> web.Application:
-    """Build the web application with WHOOSH's routes. It offers open roles to agents as long as it runs."""
+    """Build the web application that serves WHOOSH's routes for the simulated WHOOSH.
+
+    While the application runs, it offers open council roles to registered agents.
+    """
     records = whoosh.records
     app = web.Application(middlewares=[_build_counting_middleware(whoosh)])
     for path, kind in EVENT_KIND_BY_PATH.items():
@@ -259,7 +277,9 @@ def _build_activity_handler(whoosh: SimulatedWhoosh) -> Callable[[web.Request], 
 
 
 async def _offer_roles(records: WhooshDatabase, clock: Clock) -> None:
-    """Offer every council with open core roles to all agents that gave an address, until cancelled."""
+    """Periodically offer every council with unclaimed core roles to all agents that have registered an endpoint,
+    until cancelled.
+    """
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=ROLE_OFFER_INTERVAL_SECONDS)) as session:
         while True:
             await clock.sleep(ROLE_OFFER_INTERVAL_SECONDS)

@@ -1,8 +1,8 @@
-"""Stores the data of the simulated WHOOSH, and applies each request to it.
+"""Stores the data of the simulated WHOOSH, and applies each request to that data.
 
-It has few rules: the first claim of a role or task wins, and only a task's holder may complete it. Like WHOOSH, it
-knows nothing of transitions, phases or hashes. Each change is one SQLite transaction, so an injected fault can undo or
-delay it as a whole.
+The simulated WHOOSH has few rules: the first claim of a role or task wins, and only the agent that claimed a task may
+complete it. Like the real WHOOSH, it knows nothing of transitions, phases or hashes. Each change is one SQLite
+transaction, so an injected fault can undo or delay the change as a whole.
 """
 
 from __future__ import annotations
@@ -29,9 +29,10 @@ CREATE TABLE IF NOT EXISTS agents(id TEXT PRIMARY KEY, said TEXT, seen TEXT);
 
 
 class WhooshWriteRequest(NamedTuple):
-    """Describes a request that changes something.
+    """Describes a request that changes the data of the simulated WHOOSH.
 
-    It holds its kind (a method of `WhooshDatabase`), the id in its path, and its body.
+    ``kind`` names the method of `WhooshDatabase` that applies the request. ``subject`` is the id in the request's path,
+    and ``said`` is the request's body.
     """
 
     kind: str
@@ -66,8 +67,9 @@ class WhooshDatabase:
         self.database.executescript(SCHEMA_SQL)
 
     def apply_request(self, event: WhooshWriteRequest, now_ms: int, *, keep: bool = True) -> WhooshJsonResponse:
-        """Make the change that a request asks for, and return the response. Roll the change back unless `keep` is
-        true.
+        """Make the change that the write request ``event`` asks for, and return the response.
+
+        Roll the change back unless ``keep`` is true.
         """
         self.database.execute("BEGIN")
         try:
@@ -150,7 +152,10 @@ class WhooshDatabase:
     # --- tasks --------------------------------------------------------------------------------------------------------
 
     def ingest(self, subject: str, said: Mapping[str, Any], _: str) -> WhooshJsonResponse:
-        """Add an issue as a task to the named project, or else to the project with its repository."""
+        """Add the issue in the request body ``said`` as a task.
+
+        Use the project that the request names, or else the project that has the request's repository.
+        """
         issue = said["issue"] if isinstance(said.get("issue"), dict) else said
         named, where = (
             subject or get_first_text_field(said, "project_id", "council_id", "project"),
@@ -240,7 +245,7 @@ class WhooshDatabase:
         return WhooshJsonResponse(201 if existing is None else 200, {"success": True, "agent_id": agent})
 
     def report(self, subject: str, said: Mapping[str, Any], now: str) -> WhooshJsonResponse:
-        """Record a status report, which shows that a registered agent is alive."""
+        """Record a status report from the registered agent ``subject``, which shows that the agent is alive."""
         existing = self._query_first_row("SELECT said FROM agents WHERE id = ?", subject)
         if existing is None:
             return build_error_response(404, f"agent {subject} is not registered")
@@ -300,7 +305,10 @@ class WhooshDatabase:
         return WhooshJsonResponse(200, found[0]) if found else build_error_response(404, f"there is no task {name}")
 
     def read_tasks(self, status: str, project: str = "") -> list[dict[str, Any]]:
-        """Return the tasks with this status and in this project. An empty filter matches all tasks."""
+        """Return the tasks that have ``status`` and belong to ``project``.
+
+        An empty ``status`` or ``project`` matches all tasks.
+        """
         return self._query_tasks("? IN ('', status) AND ? IN ('', project)", status, project)
 
     def _query_tasks(self, condition: str, *values: str) -> list[dict[str, Any]]:
@@ -348,7 +356,9 @@ def _format_task_row(held: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def get_first_text_field(said: Mapping[str, Any], *names: str) -> str:
-    """Return, as a string, the first of the named fields that holds a text or a number."""
+    """Return, as a string, the value of the first of the fields ``names`` that holds a text or a number in the
+    request body ``said``. Return an empty string if there is no such field.
+    """
     return next((str(said[name]) for name in names if isinstance(said.get(name), str | int) and said[name] != ""), "")
 
 

@@ -1,7 +1,9 @@
-"""Halts the rollout when a stop sign of the plan exceeds its limit. This runs on the leader.
+"""Halts the rollout from WHOOSH when a stop sign, which is a measurement that the rollout plan watches, exceeds its
+limit. This runs on the leader.
 
-The halt is a log entry, so it outlives leaders and restarts. It switches nothing back: each part stays with the system
-that answers it, and no other part can be switched. Only an admin can end the halt, with a new plan.
+The halt is a log entry, so it outlives leaders and restarts. A halt switches nothing back: each part of WHOOSH's API
+stays with the system that answers it, and no further part can be switched. Only an admin can end the halt, with a new
+plan.
 """
 
 from __future__ import annotations
@@ -11,8 +13,8 @@ from typing import NamedTuple
 
 import structlog
 
-from cluster.from_whoosh.calls import CallStats
-from cluster.from_whoosh.gate import get_active_plan
+from cluster.from_whoosh.calls import WhooshCallStats
+from cluster.from_whoosh.gate import get_active_rollout_plan
 from cluster.from_whoosh.record import ComparisonSummary
 from cluster.providers.provider import Leadership
 from swoosh.machine import Applied
@@ -20,19 +22,25 @@ from swoosh.outcome import Accepted
 from swoosh.proposal import CLUSTER, STEWARD_KEY
 from swoosh.regions.registry import RolloutPlan
 
-CallsByNodeStart = Mapping[str, CallStats]
-"""Maps the id of each node's start to the calls that the node has counted."""
+CallsByNodeStart = Mapping[str, WhooshCallStats]
+"""Holds each node's counts of calls to WHOOSH's routes.
+
+Each key identifies a node together with its start time, since the counts begin at zero when a node restarts.
+"""
 CHECK_INTERVAL_SECONDS = 1.0
 DETECTION_DELAY_MS = 10_000
-"""Finding a difference may take this long. A difference found this soon after the plan was signed may predate the
-plan.
+"""Is the time that the comparison may take to find a difference between SWOOSH and WHOOSH.
+
+A difference that is found within this time after a rollout plan was signed may predate the plan, and so does not halt
+the rollout.
 """
 
 STOP_SIGN_SOURCES = ("differing_parts", "failed_percent", "p99_ms", "quarantined_projects")
-"""Lists the measurements that a stop sign can watch.
+"""Lists the measurements that a stop sign in a rollout plan can watch.
 
-They are the parts that have differed since the plan was signed, the failure rate and latency of calls in the last
-period, and the projects quarantined meanwhile.
+`differing_parts` counts the parts of WHOOSH's API that have differed since the plan was signed. `failed_percent` and
+`p99_ms` are the failure rate and latency of calls in the last measuring period. `quarantined_projects` counts the
+projects that were quarantined during the rollout.
 """
 
 _log = structlog.get_logger(__name__)
@@ -47,20 +55,21 @@ class RolloutHaltInputs(NamedTuple):
 
 
 class PeriodCallCounter:
-    """Counts the calls in consecutive periods, separately for each node.
+    """Counts the calls to WHOOSH's routes in consecutive measuring periods of a rollout, separately for each node.
 
-    A sum of all nodes falls when one restarts or does not answer, and rises by old calls when that node is back. So the
-    calls of a node count from the first time that it is seen in a period.
+    A plain sum over all nodes would fall when a node restarts or does not respond, and would rise by old calls when
+    that node is back. So a node's calls count only from the first time that the node is seen in a period.
     """
 
     def __init__(self, calls: CallsByNodeStart, now_ms: int) -> None:
-        self.last, self.called_ms = CallStats(), now_ms
+        self.last, self.called_ms = WhooshCallStats(), now_ms
         self._begin_period(calls, now_ms)
 
     def update_counts(self, calls: CallsByNodeStart, now_ms: int, length_ms: int) -> None:
-        """Record the newest counts.
+        """Record each node's newest counts ``calls``, and begin a new measuring period if the current period has lasted
+        ``length_ms``.
 
-        Afterwards, `last` holds the calls of the last whole period, and `called_ms` the time of the newest call.
+        Afterwards, `last` holds the calls of the last whole period, and `called_ms` holds the time of the newest call.
         """
         for start, newest in calls.items():
             if newest.call_count > self._newest.get(start, newest).call_count:
@@ -69,7 +78,7 @@ class PeriodCallCounter:
             self._newest[start] = newest
         if now_ms - self._began_ms >= length_ms:
             self.last = sum(
-                (each.subtract_earlier(self._first[start]) for start, each in self._newest.items()), CallStats()
+                (each.subtract_earlier(self._first[start]) for start, each in self._newest.items()), WhooshCallStats()
             )
             self._begin_period(calls, now_ms)
 
@@ -78,15 +87,23 @@ class PeriodCallCounter:
 
 
 class StopSignEvaluator:
-    """Evaluates the stop signs of one plan against the measurements of one leader."""
+    """Checks whether the measurements that the current leader has collected exceed a limit (a stop sign) in a
+    rollout plan.
+    """
 
     def __init__(self, plan: RolloutPlan, planned_ms: int, now_ms: int, calls: CallsByNodeStart) -> None:
         self.plan, self._planned_ms, self._began_ms = plan, planned_ms, now_ms
         self._period, self._compared_ms = PeriodCallCounter(calls, now_ms), now_ms
         self.quarantined: set[str] = set()
 
-    def find_halt(self, summary: ComparisonSummary, calls: CallsByNodeStart, now_ms: int) -> RolloutHaltInputs | None:
-        """Record the newest measurements. Return a halt for the first stop sign that is reached, or None."""
+    def find_halt_reason(
+        self, summary: ComparisonSummary, calls: CallsByNodeStart, now_ms: int
+    ) -> RolloutHaltInputs | None:
+        """Record the newest measurements, and check the rollout plan's stop signs.
+
+        Return the inputs for halting the rollout for the first stop sign that exceeds its limit or lacks data. Return
+        None if the rollout may go on.
+        """
         self._period.update_counts(calls, now_ms, self.plan.period_seconds * 1000)
         if all(part.clean_since_ms for part in summary.values()):  # 0 from a gap until the next complete round
             self._compared_ms = now_ms
@@ -102,9 +119,10 @@ class StopSignEvaluator:
         return None
 
     def _measure_source(self, source: str, summary: ComparisonSummary, now_ms: int) -> tuple[int, int] | None:
-        """Return a source's current value, and the time of its newest data in milliseconds since 1970.
+        """Return the current value of the measurement ``source`` that a stop sign watches, and the time of its newest
+        data in milliseconds since 1970.
 
-        Return None if there is no such source.
+        Return None if ``source`` is not in ``STOP_SIGN_SOURCES``.
         """
         differing = sum(part.differed_ms > self._planned_ms + DETECTION_DELAY_MS for part in summary.values())
         last, called_ms = self._period.last, self._period.called_ms
@@ -118,7 +136,9 @@ class StopSignEvaluator:
 
 
 class StopSignMonitor:
-    """Checks the rollout's stop signs once a second. ``calls`` returns the call counts of all nodes."""
+    """Checks the stop signs of the rollout plan once a second on the leader, and halts the rollout if a limit is
+    exceeded. ``calls`` is a function that fetches the call counts of all nodes.
+    """
 
     name = "rollout"
     problem: str | None = None
@@ -141,14 +161,14 @@ class StopSignMonitor:
         while True:
             await leadership.clock.sleep(CHECK_INTERVAL_SECONDS)
             rollout = leadership.registry.cluster.rollout
-            plan = get_active_plan(rollout)
+            plan = get_active_rollout_plan(rollout)
             if plan is None or rollout.sign or not leadership.caught_up:
                 watch = None
                 continue
             calls = await self.calls()
             if watch is None or watch.plan != plan:
                 watch = StopSignEvaluator(plan, rollout.planned_ms or 0, leadership.now_ms, calls)
-            halt = watch.find_halt(self._summary(), calls, leadership.now_ms)
+            halt = watch.find_halt_reason(self._summary(), calls, leadership.now_ms)
             if halt is not None:
                 await self._propose_halt(leadership, halt)
 

@@ -1,7 +1,7 @@
-"""Finds the same task on both sides, although WHOOSH and a cluster give it different ids.
+"""Matches each task in WHOOSH with the same task in a cluster, although the two systems give it different ids.
 
-Tasks are matched by the address of their issue. If one side lists no address, they are matched by name, and finally by
-title.
+Tasks are matched by the address of their issue. If one system lists no address, tasks are matched by name, and finally
+by title.
 """
 
 from __future__ import annotations
@@ -17,9 +17,16 @@ _MatchKey = Callable[[ListedTask], Hashable]
 
 
 def match_tasks(tasks: Sequence[ListedTask], others: Sequence[ListedTask]) -> dict[str, ListedTask]:
-    """Map the id of each task to its counterpart in ``others``, if it has one. All tasks must belong to one project."""
-    by_address = {each.issue_key: each for each in others if each.address}
-    found = {each.id: by_address[each.issue_key] for each in tasks if each.issue_key in by_address}
+    """Map the id of each of ``tasks`` to the same task in ``others``, which are the tasks of the other system.
+
+    Leave out tasks without a match. All tasks must belong to one project.
+    """
+    by_address = {each.normalized_issue_address: each for each in others if each.address}
+    found = {
+        each.id: by_address[each.normalized_issue_address]
+        for each in tasks
+        if each.normalized_issue_address in by_address
+    }
 
     def candidates(key: _MatchKey) -> Iterator[tuple[ListedTask, ListedTask]]:
         left = [each for each in tasks if each.id not in found]
@@ -49,7 +56,7 @@ def _get_task_name(task: ListedTask) -> str:
 
 
 def _derive_planned_name(task: ListedTask) -> str:
-    """Return the name that the task gets in a plan that is made from a Design Brief."""
+    """Return the name that ``task`` would get in a council's plan if it were imported as an item of a Design Brief."""
     [planned] = parse_brief_plan(format_brief_item(task)).tasks
     return planned
 
@@ -69,5 +76,8 @@ def format_brief_item(task: ListedTask) -> str:
 
 
 def format_markdown_line(text: str) -> str:
-    """Collapse a text to one line of Markdown. Escape the start of a comment, which would hide the items below it."""
+    """Collapse ``text`` to one line of Markdown.
+
+    Escape the start of an HTML comment, which would otherwise hide the following lines of a Design Brief.
+    """
     return " ".join(text.split()).replace("<!--", "&lt;!--")

@@ -2,10 +2,10 @@
 
 `parts.py` decides which system answers. A call that WHOOSH answers passes through unchanged, with its headers, streams
 and errors, and takes as long as it needs. A change that SWOOSH answers is also sent to WHOOSH before the caller gets
-the response. So both have the same data, and a part can be switched back at any moment. If WHOOSH does not accept the
-change, the response stays the same, and `GET /rollout` counts the call. WHOOSH still answers calls about things that
-SWOOSH does not know, such as a project that began before the switch. Only SWOOSH decides about a council that it
-stores, because otherwise two agents could get one role.
+the response. So both systems have the same data, and a part of the API can be switched back at any moment. If WHOOSH
+does not accept the change, the response stays the same, and `GET /rollout` counts the call. WHOOSH still answers calls
+about things that SWOOSH does not know, such as a project that began before the switch. But only SWOOSH decides about a
+council that SWOOSH stores, because otherwise two agents could get the same role.
 
 Without `whoosh.legacy_url`, this module does nothing.
 """
@@ -22,7 +22,7 @@ import structlog
 from aiohttp import web
 from msgspec.structs import replace
 
-from cluster.from_whoosh.calls import CallStats
+from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.legacy import DocumentReader
 from cluster.from_whoosh.names import ProjectIdTranslator, TaskIdTranslator
 from cluster.from_whoosh.parts import find_part_for_path, get_routing_mode
@@ -44,15 +44,19 @@ from swoosh.outcome import Code, build_not_admitted, build_unknown_outcome
 MirrorCallback = Callable[[str, str, bytes], None]
 
 ANSWERED_BY_HEADER = "X-Swoosh-Answered-By"
-"""If this header has the value `swoosh`, SWOOSH answers the call regardless of the flags, and does not forward it
-to WHOOSH. Imports use this.
+"""Names the request header that bypasses the routing to WHOOSH.
+
+If its value is `swoosh`, SWOOSH answers the call regardless of the routing flags, and does not forward it to WHOOSH.
+`swoosh whoosh import` sends this header.
 """
 SYNC_TIMEOUT_SECONDS = 2.0
 SWOOSH_ONLY_PATHS = ("/webhooks/github", "/webhooks/gitlab")
-"""Lists the routes that WHOOSH never had."""
+"""Lists the webhook routes that only SWOOSH has, which are therefore never forwarded to WHOOSH."""
 _AGENT_PATH_PREFIX = "/api/v1/agents/"
-"""Changes below this path go to both systems, because either one asks agents to join councils and must know the
-agents.
+"""Is the prefix of the routes for agents.
+
+Changes on these routes go to both SWOOSH and WHOOSH, because either system may ask agents to join councils, and so must
+know the agents.
 """
 
 _log = structlog.get_logger(__name__)
@@ -73,17 +77,23 @@ class WhooshProxy:
     def __init__(self, node: Node, http: OutboundHttpTransport, offer: MirrorCallback, read: DocumentReader) -> None:
         self._node, self._http, self._offer = node, http, offer
         self._url = node.config.whoosh.legacy_url
-        self.calls = CallStats(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
+        self.calls = WhooshCallStats(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
         self._names = ProjectIdTranslator(lambda name: node.machine.project(name) is not None, read, node.clock)
         self._tasks = TaskIdTranslator(node, read)
 
     def add_middleware(self, app: web.Application) -> None:
-        """Route each request before any other middleware sees it, except the one for the connection's limits."""
+        """Add the middleware that routes each request to WHOOSH or SWOOSH to ``app``.
+
+        It runs before all other middleware except the first, which enforces the connection's limits.
+        """
         app.middlewares.insert(1, self._route_request)
 
     @web.middleware
     async def _route_request(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Let WHOOSH or SWOOSH answer the request, as the flags say, and count the result."""
+        """Let WHOOSH or SWOOSH answer the request, as the rollout's routing flags say.
+
+        Count the call, its latency, and whether it failed.
+        """
         node = self._node
         if (
             not is_whoosh_path(request.path)
@@ -138,7 +148,7 @@ class WhooshProxy:
             ending.cancel()
 
     async def _translate_ids(self, request: web.Request, body: bytes) -> tuple[str, bytes]:
-        """Return the request's path and body with WHOOSH's ids."""
+        """Return the request's path and ``body``, with SWOOSH's project and task ids replaced by WHOOSH's ids."""
         path, body = await self._names.translate_request_ids(request.rel_url.raw_path_qs, body)
         return await self._tasks.translate_task_path(request.rel_url.raw_path_qs) or path, body
 
@@ -158,7 +168,10 @@ class WhooshProxy:
         return answer
 
     async def _sync_after_late_outcome(self, request: web.Request, body: bytes) -> None:
-        """Wait until SWOOSH has decided an event, and then send the event to WHOOSH."""
+        """Wait for SWOOSH's final outcome of a request whose caller has already received a response.
+
+        Then send the request to WHOOSH too, if SWOOSH accepted it or does not know its subject.
+        """
         response = await request[LATE_RESPONSE_KEY]
         if _is_unknown_to_swoosh(response):
             await self._sync_change_to_whoosh(request, body)
@@ -166,16 +179,20 @@ class WhooshProxy:
             await self._sync_if_accepted(response, request, body)
 
     async def _sync_if_accepted(self, response: web.StreamResponse, request: web.Request, body: bytes) -> None:
-        """Send a change to WHOOSH unless SWOOSH refused it. Do not send it if the outcome is unknown."""
+        """Send the change in ``request`` to WHOOSH too, if SWOOSH's ``response`` shows that SWOOSH accepted it.
+
+        If SWOOSH's outcome is unknown, only count the change as not sent to WHOOSH.
+        """
         if response.status < HTTPStatus.BAD_REQUEST:
             await self._sync_change_to_whoosh(request, body)
         elif response.get(responses.REFUSAL_CODE_KEY) == Code.OUTCOME_UNKNOWN:
             self.calls = replace(self.calls, untold=self.calls.untold + 1)
 
     async def _sync_change_to_whoosh(self, request: web.Request, body: bytes) -> None:
-        """Ask WHOOSH to make the same change, and wait at most `SYNC_TIMEOUT_SECONDS`.
+        """Ask WHOOSH to make the change in ``request`` too, and wait at most `SYNC_TIMEOUT_SECONDS`.
 
-        SWOOSH has made the change, so it is compared in any case. If WHOOSH does not make it, that is a difference.
+        The request is added to the comparison whatever WHOOSH responds, since SWOOSH has made the change. So if WHOOSH
+        does not make the change, the comparison reports a difference.
         """
         path, body = await self._translate_ids(request, body)
         self._offer(request.method, path, body)
@@ -192,9 +209,9 @@ class WhooshProxy:
             _log.warning("WHOOSH did not take a change", method=request.method, path=request.path, reason=reason)
 
     async def _send_with_retries(self, request: web.Request, path: str, body: bytes) -> aiohttp.ClientResponse:
-        """Send a change to WHOOSH and return the response.
+        """Send a change to WHOOSH, and return WHOOSH's response.
 
-        If WHOOSH asks for a pause that is short enough, retry after it.
+        If WHOOSH is busy and asks for a pause, wait and retry, as long as the pause ends within `SYNC_TIMEOUT_SECONDS`.
         """
         clock = self._node.clock
         until = clock.monotonic() + SYNC_TIMEOUT_SECONDS
@@ -208,7 +225,9 @@ class WhooshProxy:
             await clock.sleep(pause)
 
     async def _proxy_websocket(self, request: web.Request) -> web.WebSocketResponse:
-        """Connect a caller's WebSocket with WHOOSH's, as long as the license allows it."""
+        """Relay messages between a caller's WebSocket and a WebSocket to WHOOSH, until either closes or the
+        cluster's license no longer allows outbound traffic.
+        """
         here = web.WebSocketResponse()
         if not here.can_prepare(request):
             raise Malformed("Upgrade: this is no complete request for a WebSocket")
@@ -239,13 +258,18 @@ class WhooshProxy:
                 await self._node.clock.sleep(GRACE_END_MARGIN_SECONDS / 2)
 
     def _build_url_and_headers(self, request: web.Request, path: str) -> tuple[str, HeaderPairs]:
-        """Return the URL and the headers for forwarding a request. Raise Blocked if outbound traffic is not allowed."""
+        """Return the URL and the headers for forwarding ``request`` to WHOOSH.
+
+        Raise ``OutboundBlocked`` if outbound traffic is not allowed.
+        """
         self._node.outbound_rules.check_proxied_request("legacy", self._url)
         return self._url + path, build_forwarded_headers(request.headers.items(), request.remote or "")
 
 
 def _is_unknown_to_swoosh(response: web.StreamResponse) -> bool:
-    """Return whether the response is a 404 about something that SWOOSH does not have, but WHOOSH might."""
+    """Return whether SWOOSH's ``response`` is a 404 about a project, task or other resource that SWOOSH does not
+    have, but WHOOSH might have.
+    """
     return response.status == HTTPStatus.NOT_FOUND and responses.IS_AUTHORITATIVE_404_KEY not in response
 
 

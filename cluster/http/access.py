@@ -2,9 +2,9 @@
 response.
 
 Every route of WHOOSH calls `authorise_caller` before it reads anything else. A request without a valid token counts
-against the rate limit of its address. A request with a valid token counts against the limit of its caller at that
-address. The request is counted before the response is sent, so guessing tokens is slow, and so is filling the log with
-failures. Nothing here may echo a token, a signature or a secret, and nothing here evaluates a proposal.
+against the rate limit of its IP address. A request with a valid token counts against the limit of its caller at that
+address. The request is counted before the response is sent, which slows down both guessing tokens and flooding the log
+with failures. Nothing here may echo a token, a signature or a secret, and nothing here evaluates a proposal.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from aiohttp import web
 
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import responses
-from cluster.http.rate import charge_caller
+from cluster.http.rate import charge_whoosh_caller
 from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, stream_body
 from cluster.security.bearer_tokens import (
     ANONYMOUS_CALLER_NAME,
@@ -76,7 +76,9 @@ def is_whoosh_path(path: str) -> bool:
 
 
 def authorise_caller(request: web.Request, *roles: str) -> BearerCaller:
-    """Identify the caller of a request, and check that it has one of `roles`, or any role if none is given.
+    """Identify and return the caller of ``request``.
+
+    Check that the caller has one of ``roles``, or any role for WHOOSH's routes if ``roles`` is empty.
 
     Raises:
         HttpAccessDenied: The caller is unknown or lacks the role.
@@ -87,9 +89,9 @@ def authorise_caller(request: web.Request, *roles: str) -> BearerCaller:
     try:
         caller = identify_caller(access, request.headers.get("Authorization", ""), node.clock.wall_us() // 1_000_000)
     except InvalidTokenError as error:
-        charge_caller(request, "")
+        charge_whoosh_caller(request, "")
         raise HttpAccessDenied(Code.UNSIGNED, str(error)) from None
-    charge_caller(request, "" if caller.name == ANONYMOUS_CALLER_NAME else caller.name)
+    charge_whoosh_caller(request, "" if caller.name == ANONYMOUS_CALLER_NAME else caller.name)
     _check_websocket_origin(request)
     wanted = roles or WHOOSH_ROLES
     if caller.has_any_role(*wanted):
@@ -115,9 +117,9 @@ def has_valid_caller_token(request: web.Request) -> bool:
 
 
 def _check_websocket_origin(request: web.Request) -> None:
-    """Refuse WebSockets from pages of unlisted origins.
+    """Refuse a WebSocket request from a web page whose origin is not listed in `whoosh.origins`.
 
-    Browsers let any page open a WebSocket to any server and read from it, so the server has to check.
+    Browsers let any page open a WebSocket to any server and read from it, so the server has to check the origin.
 
     Raises:
         HttpAccessDenied: The page's origin is not listed.
@@ -140,13 +142,14 @@ def _build_origin_denial(origin: str) -> HttpAccessDenied:
 
 
 async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes], None]) -> None:
-    """Read the body of a webhook, pass it to ``take`` in chunks, and check that the forge sent it.
+    """Read the body of a webhook request, pass the body to ``take`` in chunks, and verify by its signature that
+    ``forge`` sent it.
 
-    If two secrets are configured, accept either.
+    If two secrets are configured for the forge, accept a signature with either secret.
 
     Raises:
-        HttpAccessDenied: The signature is missing or wrong, or this node has no secret.
-        Malformed: The body is too slow, or ``take`` refuses it.
+        HttpAccessDenied: The signature is missing or wrong, or this node has no secret for the forge.
+        Malformed: The body arrives too slowly, or ``take`` refuses it.
         EarlyResponse: The sender has sent too many requests.
     """
     node, name = request.app[NODE_APP_KEY], WEBHOOK_READERS[forge].name
@@ -154,7 +157,7 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
     secrets = [config.issues.secrets.get(forge, ""), config.whoosh.gitea_secret if forge == "gitea" else ""]
     verifiers = [WEBHOOK_READERS[forge].make_verifier(secret, request.headers) for secret in secrets if secret]
     if not verifiers:
-        charge_caller(request, "")
+        charge_whoosh_caller(request, "")
         do = f"an operator sets {key} of every node to the secret of the webhook"
         raise HttpAccessDenied(
             Code.NOT_IMPLEMENTED, f"this node has no {name} secret, so it cannot verify webhooks", do=do
@@ -168,7 +171,7 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
     await stream_body(request, check_and_take, node.clock, request.app[LIMITS_APP_KEY].body)
     if any(verifier.is_valid() for verifier in verifiers):
         return  # without a limit: forges do not send an event again
-    charge_caller(request, "")
+    charge_whoosh_caller(request, "")
     do = f"give {name}'s webhook the secret of {key}; the signature is over the body as sent"
     header, challenge = verifiers[0].header, f"{name}-HMAC-SHA256"
     if not verifiers[0].shown:
@@ -182,27 +185,27 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
 
 
 def answer_cors_preflight(request: web.Request) -> None:
-    """Answer an OPTIONS request if it is a CORS preflight for one of WHOOSH's routes.
+    """Answer an OPTIONS request if it is a CORS preflight for one of WHOOSH's routes. Do nothing for any other request.
 
-    Leave other requests to their handler.
-
-    The router knows the methods of each path, so a new route needs no code here.
+    The allowed methods come from the router, so a new route needs no code here.
 
     Raises:
-        EarlyResponse: It carries the response to the preflight.
+        EarlyResponse: The exception carries the response to the preflight.
     """
     methods = responses.get_allowed_methods(request.match_info.http_exception)
     if not ("Access-Control-Request-Method" in request.headers and methods and is_whoosh_path(request.path)):
         return
     origin = request.headers.get("Origin", "")
     if not _is_allowed_origin(request, origin):
-        charge_caller(request, "")
+        charge_whoosh_caller(request, "")
         raise _build_origin_denial(origin)
     raise responses.EarlyResponse(responses.build_preflight_response(methods, _CORS_ALLOWED_HEADERS))
 
 
 def add_common_headers(request: web.Request, response: web.StreamResponse) -> None:
-    """Add the headers that every response carries, errors included."""
+    """Add the headers that every HTTP response carries, including error responses: the browser security headers and
+    the request's id. On WHOOSH's routes, also add the CORS and cache headers.
+    """
     headers = response.headers
     for name, value in BROWSER_SECURITY_HEADERS.items():
         headers.setdefault(name, value)

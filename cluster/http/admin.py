@@ -1,8 +1,9 @@
-"""Serves the routes for administrators: commands on `@cluster`, facts, and orders to a single node.
+"""Serves the routes for administrators: proposals on `@cluster`, facts, and orders to a single node.
 
-The routes in `TRANSITIONS_BY_PATH` take the same body as `POST /transition`, but only their own transitions, so that a
-proxy can restrict administration by path. Taking or sending a snapshot and transferring leadership concern a single
-node and not the replicated state. An admin signs these orders with a recent time, and they leave no entry in the log.
+Each route in `TRANSITIONS_BY_PATH` takes the same body as `POST /transition`, but accepts only the transitions listed
+for it, so that a proxy can restrict administration by path. Orders, such as taking or sending a snapshot and
+transferring leadership, concern a single node and not the replicated state. An admin signs each order together with the
+current time, and an order leaves no entry in the log.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from cluster.node.node import Node
 from cluster.runtime.clock import run_with_timeout
 from cluster.storage import backup
 from cluster.storage.history import History
-from cluster.storage.snapshot_install import READ_BYTES, SnapshotFile, describe_files, read_chunk
+from cluster.storage.snapshot_install import READ_CHUNK_BYTES, SnapshotFile, describe_snapshot_files, read_file_chunk
 from swoosh import canonical, limits, principal, signing
 from swoosh.errors import Malformed
 from swoosh.guards import holds
@@ -40,14 +41,17 @@ TRANSITIONS_BY_PATH = {
     "/admin/members": frozenset({"MEMBER_REJOINED", BEGUN, CANCELLED, SEALED, FINISHED}),
 }
 ORDER_CLOCK_SKEW_MAX_MS = 30_000
-"""The time of a signed order may differ from this node's clock by at most this much.
+"""Is the largest allowed difference between the time in an admin's signed order and this node's clock.
 
-That limits how long a copied order can be replayed.
+This limits how long a copied order can be replayed.
 """
 
 
-async def post_command(request: web.Request) -> web.Response:
-    """Submit a signed proposal on `@cluster`; its transition must belong to this path."""
+async def post_admin_proposal(request: web.Request) -> web.Response:
+    """Submit a signed proposal on `@cluster`.
+
+    Refuse it unless `TRANSITIONS_BY_PATH` lists its transition for the request's path.
+    """
     document = transition.parse_proposal(request, await transition.read_proposal_body(request))
     if isinstance(document, dict):
         _check_transition_fits_path(request, document)
@@ -56,7 +60,7 @@ async def post_command(request: web.Request) -> web.Response:
 
 
 for path in TRANSITIONS_BY_PATH:
-    routes.post(path)(post_command)
+    routes.post(path)(post_admin_proposal)
 
 
 def _check_transition_fits_path(request: web.Request, document: dict[str, Any]) -> None:
@@ -76,7 +80,8 @@ async def post_facts(request: web.Request) -> web.Response:
         raise Malformed(f"{len(facts)} facts; 1 to {limits.ENTRY_PROPOSALS_MAX} go into one request", Code.TOO_LARGE)
     charge_client_address(request, len(facts) - 1)
     answers = await transition.submit_admitted_items(
-        request, await checks.check_documents(request, request.app[NODE_APP_KEY].admission.check_fact, facts)
+        request,
+        await checks.check_documents_for_admission(request, request.app[NODE_APP_KEY].admission.check_fact, facts),
     )
     return (
         responses.build_batch_response(answers, lines=False)
@@ -89,9 +94,9 @@ async def post_facts(request: web.Request) -> web.Response:
 
 
 class AdminOrder(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Holds an order that an admin signs for one node.
+    """Holds an order that an admin has signed for one node, such as the order to take a snapshot.
 
-    It names the order and the node, so it cannot be used for another.
+    The signature covers the names of the order and the node, so it cannot be reused for another order or another node.
     """
 
     order: str
@@ -104,7 +109,7 @@ class AdminOrder(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @routes.post("/admin/snapshot")
 async def post_snapshot(request: web.Request) -> web.Response:
-    """Take a snapshot on this node: now, or once the minimum interval since the last one has passed."""
+    """Make this node take a snapshot, either now or once the minimum interval since its last snapshot has passed."""
     node = request.app[NODE_APP_KEY]
     await read_admin_order(request, "snapshot")
     node.snapshots.force()
@@ -113,7 +118,9 @@ async def post_snapshot(request: web.Request) -> web.Response:
 
 @routes.post("/admin/backup")
 async def post_backup(request: web.Request) -> web.StreamResponse:
-    """Send this node's newest snapshot and its history as an archive (cluster/storage/backup.py)."""
+    """Respond with a backup: a tar archive of this node's newest snapshot and its history of old proposals
+    (cluster/storage/backup.py).
+    """
     order = await read_admin_order(request, "backup")
     look_back = request.app[NODE_APP_KEY].look_back
     history = None if look_back is None else look_back.history
@@ -128,21 +135,26 @@ async def post_backup(request: web.Request) -> web.StreamResponse:
 
 
 async def _send_backup(request: web.Request, ordered_at: str, history: History | None) -> web.StreamResponse:
-    """Send the archive. The snapshot is not deleted meanwhile. The history is listed first, so that it ends with
-    this snapshot or an earlier one."""
+    """Stream a backup of this node's newest snapshot and its ``history`` of old proposals to the caller.
+
+    Keep the snapshot from being deleted during the transfer.
+
+    The history's files are listed before the snapshot is chosen, so that the history does not extend beyond the
+    snapshot.
+    """
     node = request.app[NODE_APP_KEY]
-    earlier = () if history is None else await describe_files(history.directory, history.list_files())
-    newest, borrower = node.donor.newest_manifest(), f"a backup of {ordered_at}"
+    earlier = () if history is None else await describe_snapshot_files(history.directory, history.list_files())
+    newest, borrower = node.donor.find_newest_manifest(), f"a backup of {ordered_at}"
     if newest is None:
         return responses.build_refusal_response(
             Code.NOT_FOUND, "this node has no snapshot yet; order one, or wait a minute"
         )
 
     async def read(folder: str, file: SnapshotFile, offset: int) -> bytes:
-        if folder == backup.HISTORY and history is not None:
-            piece: bytes | None = await read_chunk(history.directory / file.name, offset, READ_BYTES)
+        if folder == backup.HISTORY_FOLDER_PREFIX and history is not None:
+            piece: bytes | None = await read_file_chunk(history.directory / file.name, offset, READ_CHUNK_BYTES)
         else:
-            piece = await node.donor.read(borrower, newest.last_applied_index, file.name, offset, READ_BYTES)
+            piece = await node.donor.read(borrower, newest.last_applied_index, file.name, offset, READ_CHUNK_BYTES)
         if not piece:
             raise ConnectionError(f"{file.name} is cut, or no longer lent")
         return piece
@@ -151,20 +163,20 @@ async def _send_backup(request: web.Request, ordered_at: str, history: History |
         if offer is None:
             reason = "the snapshot is being read for a peer or another backup; try again, or ask another node"
             return responses.build_refusal_response(Code.OVERLOADED, reason, admitted=False)
-        return await _send_archive(
+        return await _stream_backup_archive(
             request, backup.BackupContents(node.machine.cluster_id, offer, history=earlier), read
         )
 
 
-async def _send_archive(
-    request: web.Request, contents: backup.BackupContents, read: backup.ReadChunk
+async def _stream_backup_archive(
+    request: web.Request, contents: backup.BackupContents, read: backup.BackupChunkReader
 ) -> web.StreamResponse:
     node = request.app[NODE_APP_KEY]
     stream = web.StreamResponse(headers={"Content-Type": "application/x-tar", "Cache-Control": "no-store"})
-    stream.content_length = backup.uncompressed_size(contents)
+    stream.content_length = backup.compute_uncompressed_size(contents)
     await stream.prepare(request)
     try:
-        async for piece in backup.stream_archive(contents, read):
+        async for piece in backup.stream_backup_archive(contents, read):
             await stream.write(piece)
         node.donor.backed_up_at = node.clock.monotonic()
     except OSError:
@@ -202,10 +214,13 @@ async def post_transfer_leadership(request: web.Request) -> web.Response:
 
 
 async def read_admin_order(request: web.Request, wanted: str) -> AdminOrder:
-    """Read the order from a request. Raise EarlyResponse unless an admin has signed it for this node."""
+    """Read and return the admin's order in the body of ``request``.
+
+    Raise EarlyResponse unless it is the order ``wanted``, and an admin has signed it for this node.
+    """
     document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE))
-    [order] = await checks.check_documents(
-        request, partial(_verify_order, request.app[NODE_APP_KEY], wanted), [document]
+    [order] = await checks.check_documents_for_admission(
+        request, partial(_verify_admin_order, request.app[NODE_APP_KEY], wanted), [document]
     )
     if not isinstance(order, AdminOrder):
         raise EarlyResponse(order)
@@ -213,12 +228,14 @@ async def read_admin_order(request: web.Request, wanted: str) -> AdminOrder:
 
 
 def build_order_response(node: Node) -> web.Response:
-    """Build the response to an order that was carried out."""
+    """Build the success response to an admin's order that ``node`` has carried out."""
     return responses.build_ok_response({"success": True, "node": node.config.node_id, "leader": node.raft.leader})
 
 
-def _verify_order(node: Node, wanted: str, document: Any) -> AdminOrder | Refused:
-    """Check the name, node, signature, role and time of an order.
+def _verify_admin_order(node: Node, wanted: str, document: Any) -> AdminOrder | Refused:
+    """Verify that ``document`` is the order ``wanted`` for this node, and that an admin has signed it recently.
+
+    Return the order, or a refusal if its signer, signature or time is not acceptable.
 
     Raises:
         Malformed: The document is not an order, or is for another node or route.

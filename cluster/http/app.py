@@ -61,26 +61,32 @@ ROUTE_MODULES = (
     *(admin, board, earlier, health, hmmm, members, next_steps, outboxes),
     *(page, records, state, tasks, transition, views, watch, windows),
 )
-"""Each of these modules declares its routes in decorators on its handlers."""
+"""Lists the modules whose routes the public HTTP application serves.
+
+Each module declares its routes in decorators on its handlers.
+"""
 
 
 def build_public_app(
     node: Node,
     metrics: Metrics,
     limits: ListenerLimits | None = None,
-    member_reports: members.MemberReports | None = None,
+    member_reports: members.MemberReportCollector | None = None,
     traces: TransitionTracer | None = None,
 ) -> web.Application:
-    """Build the public application. Every node serves all of it."""
+    """Build the HTTP application that a node serves to callers.
+
+    Every node serves all routes, whether or not it is the leader.
+    """
     limits = limits or ListenerLimits()
     app = web.Application(
-        middlewares=[_stop_header_timeout, middleware.check_and_handle, shared_answers.serve_from_cache]
+        middlewares=[_stop_header_timeout, middleware.check_and_handle_request, shared_answers.serve_from_cache]
     )
     app[NODE_APP_KEY], app[LIMITS_APP_KEY], app[METRICS_APP_KEY], app[TRACES_APP_KEY] = node, limits, metrics, traces
     config, clock = node.config, node.clock
     app[READ_THROTTLE], app[members.MEMBER_REPORTS], app[middleware.UNCHECKED_PATH_PREFIXES] = (
         ReadThrottle(),
-        member_reports or members.MemberReports(node),
+        member_reports or members.MemberReportCollector(node),
         (),
     )
     app[RATE_LIMITS] = RateLimits(
@@ -99,11 +105,11 @@ def build_public_app(
         *(each.on_applied for each in (metrics, traces) if each),
         logs.log_transitions,
     ]
-    node.on_applied.append(partial(_drop_answers_after_erasure, app))
+    node.on_applied.append(partial(_clear_response_caches_after_erasure, app))
     board.set_up_board_caches(app, node)
     whoosh.set_up_indexes_and_locks(app, node)
     app[SHORT_WAIT_LIMITER] = ShortWaitLimiter(limits.answer)
-    key_readers.set_up_key_readers(app, node)
+    key_readers.enable_key_token_reads(app, node)
     node.on_leader.append(lambda: watchers.on_leader(node.raft.leader))
     metrics.set_gauge_source(lambda: health.collect_node_gauges(node, watchers=watchers.open_count))
     app.on_shutdown.append(watchers.end_all_streams)
@@ -118,7 +124,7 @@ def build_public_app(
     return app
 
 
-def _drop_answers_after_erasure(app: web.Application, applied: Applied) -> None:
+def _clear_response_caches_after_erasure(app: web.Application, applied: Applied) -> None:
     if any(removal.is_erasure for removal in applied.removals):
         app[state.ENCODED_STATE_CACHE].clear()
         app[shared_answers.RESPONSE_CACHE].clear()
@@ -126,9 +132,10 @@ def _drop_answers_after_erasure(app: web.Application, applied: Applied) -> None:
 
 @routes.get("/metrics")
 async def get_metrics(request: web.Request) -> web.Response:
-    """Respond with the metrics as Prometheus text.
+    """Respond with the node's metrics as Prometheus text.
 
-    The metrics of boards name projects, so they need a token wherever other reads do.
+    The metrics of task boards reveal the names of projects. So if the node requires a token for reads, these metrics
+    are included only for a request with a valid token.
     """
     may_see_projects = not request.app[NODE_APP_KEY].config.read_tokens or middleware.has_valid_token(request)
     boards = await collect_board_gauges(request.app) if may_see_projects else {}
@@ -145,8 +152,8 @@ async def get_openapi(request: web.Request) -> web.Response:
 
 @web.middleware
 async def _stop_header_timeout(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Tell the connection that a request's headers are complete, which stops their timeout. If the timeout has already
-    closed the connection, the request is not handled.
+    """Stop the connection's timeout for receiving headers, since the request's headers are complete, and then call
+    ``handler``. If that timeout has already closed the connection, do not handle the request.
     """
     connection = get_guarded_connection(request)
     if request.transport is None or (connection is not None and not connection.on_headers_complete()):

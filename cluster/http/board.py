@@ -1,7 +1,9 @@
-"""Serves partial reads of a board. `GET /board` returns its changes, and `GET /board/excerpt` returns a few tasks.
+"""Serves partial reads of a task board.
 
-Tasks, rules and the queue have the same form as in `GET /state`, and a long response is written in slices as it is
-there.
+`GET /board` returns the board's changes since a version, and `GET /board/excerpt` returns a few of its tasks.
+
+Tasks, rules and the merge queue have the same form as in `GET /state`. As on that route, a long response is written in
+slices.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from cluster.agents.policy.views.slices import run_in_slices
 from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, build_read_provenance, parse_int_parameter, read_requested_project
 from cluster.http.state import build_sliced_body
-from cluster.node.boards import BoardVersions, IndexedBoards, ProjectsWithBoards, board_version
+from cluster.node.boards import BoardVersionCache, IndexedBoardCache, ProjectsWithBoards, get_board_version
 from cluster.node.node import Node
 from swoosh import state
 from swoosh.board_council import BoardCouncil
@@ -29,18 +31,18 @@ from swoosh.machine import Applied
 routes = web.RouteTableDef()
 
 EACH_MAX = NAMED_MAX = 1_000
-BOARD_VERSIONS = web.AppKey("board_versions", BoardVersions)
-INDEXED_BOARDS = web.AppKey("indexed_boards", IndexedBoards)
+BOARD_VERSIONS = web.AppKey("board_versions", BoardVersionCache)
+INDEXED_BOARDS = web.AppKey("indexed_boards", IndexedBoardCache)
 PROJECTS_WITH_BOARDS = web.AppKey("projects_with_boards", ProjectsWithBoards)
 
 
 def set_up_board_caches(app: web.Application, node: Node) -> None:
-    """Give the application caches for the versions and indexes of the boards that are read, and update them as
-    entries are applied.
+    """Add the caches for the versions and indexes of task boards to ``app``, and register a callback that updates
+    the caches whenever ``node`` applies a log entry.
     """
-    versions = app[BOARD_VERSIONS] = BoardVersions()
+    versions = app[BOARD_VERSIONS] = BoardVersionCache()
     with_boards = app[PROJECTS_WITH_BOARDS] = ProjectsWithBoards()
-    indexed = app[INDEXED_BOARDS] = IndexedBoards()
+    indexed = app[INDEXED_BOARDS] = IndexedBoardCache()
 
     def note(applied: Applied) -> None:
         for record, _ in applied.records:
@@ -62,15 +64,17 @@ async def get_board(request: web.Request) -> web.Response:
     that version.
     """
     project = await read_board_project(request)
-    since, council = request.query.get("since", ""), council_of(request.app[NODE_APP_KEY], project)
+    since, council = request.query.get("since", ""), describe_board_council(request.app[NODE_APP_KEY], project)
     pieces = encode_board_changes(request.app[BOARD_VERSIONS], project, council, since, build_read_provenance(request))
     return responses.build_encoded_json_response(build_sliced_body(request.app[NODE_APP_KEY].clock, pieces))
 
 
 @routes.get("/board/excerpt")
-async def get_excerpt(request: web.Request) -> web.Response:
-    """Respond with the tasks listed in `tasks`, the first `each` tasks of every state, and the tasks that these may
-    be waiting for.
+async def get_board_excerpt(request: web.Request) -> web.Response:
+    """Respond with an excerpt of a task board.
+
+    The excerpt has the tasks that the query parameter `tasks` names, the first `each` tasks in every state, and the
+    tasks that those tasks may be waiting for.
     """
     each, names = parse_int_parameter(request, "each", 0, EACH_MAX), request.query.get("tasks", "").split(",")
     if len(names) > NAMED_MAX:
@@ -82,19 +86,27 @@ async def get_excerpt(request: web.Request) -> web.Response:
 
 
 async def read_board_project(request: web.Request) -> state.Project:
-    """Read the requested project as ``read_requested_project`` does, but refuse ``@cluster``."""
+    """Return the state of the project that ``request`` names, as ``read_requested_project`` does.
+
+    Raise Malformed for ``@cluster``, which has no task board.
+    """
     return require_board_project(await read_requested_project(request))
 
 
 def require_board_project(project: state.Project) -> state.Project:
-    """Return the project. Raise Malformed for ``@cluster``, which has no tasks."""
+    """Return ``project`` unchanged if it can have a task board. Raise Malformed for ``@cluster``, which has no
+    tasks.
+    """
     if not isinstance(project.regions, state.ProjectRegions):
         raise Malformed(f"{project.id} has no tasks")
     return project
 
 
-def council_of(node: Node, project: state.Project, at_ms: int | None = None) -> BoardCouncil | None:
-    """Return the council that works on the project's board, as it is now or was at an earlier time."""
+def describe_board_council(node: Node, project: state.Project, at_ms: int | None = None) -> BoardCouncil | None:
+    """Return a description of the council that works on the project's board, or None if there is no council.
+
+    Describe the council as of the time ``at_ms``, or as of now if ``at_ms`` is None.
+    """
     now_ms = node.clock.wall_us() // 1000 if at_ms is None else at_ms
     return describe_council(state.as_project(project.regions), node.machine.registry, now_ms)
 
@@ -102,15 +114,20 @@ def council_of(node: Node, project: state.Project, at_ms: int | None = None) -> 
 async def load_board_snapshot(
     app: web.Application, project: state.Project, *, at_ms: int | None = None
 ) -> FullBoardSnapshot:
-    """The project's board with its index; see ``IndexedBoards``. An earlier state has its time, and is not cached."""
+    """Return a snapshot of the project's task board with its index, using the cache ``IndexedBoardCache``.
+
+    If ``project`` is an earlier state, pass the time of that state as ``at_ms``. The snapshot is then not cached.
+    """
     building = app[INDEXED_BOARDS].build_snapshot(
-        project, council_of(app[NODE_APP_KEY], project, at_ms), keep=at_ms is None
+        project, describe_board_council(app[NODE_APP_KEY], project, at_ms), keep=at_ms is None
     )
     return await run_in_slices(building, app[NODE_APP_KEY].clock.sleep)
 
 
 async def scan_projects_with_boards(app: web.Application) -> ProjectsWithBoards:
-    """Scan some more projects, and return those known to have a board. A node that has not caught up scans none."""
+    """Scan the next batch of the node's projects for task boards, and return all projects that are known so far to
+    have a board. Scan nothing if the node has not caught up with the log.
+    """
     if app[NODE_APP_KEY].health.caught_up:
         await run_in_slices(
             app[PROJECTS_WITH_BOARDS].scan_next_projects(app[NODE_APP_KEY].machine), app[NODE_APP_KEY].clock.sleep
@@ -124,15 +141,25 @@ def count_tasks_by_state(board: BoardSnapshot) -> dict[str, int]:
 
 
 def list_first_tasks_per_state(board: BoardSnapshot, each: int) -> list[str]:
-    """Return at most ``each`` tasks of every state, beginning with the states that need attention."""
+    """Return the ids of the board's first tasks in every state, with at most ``each`` tasks per state.
+
+    The states that need attention come first.
+    """
     return [name for listed in STATE_DISPLAY_ORDER for name in list_first_tasks_in_state(board.tasks, listed, each)]
 
 
 def encode_board_changes(
-    versions: BoardVersions, project: state.Project, council: BoardCouncil | None, since: str, as_of: dict[str, object]
+    versions: BoardVersionCache,
+    project: state.Project,
+    council: BoardCouncil | None,
+    since: str,
+    as_of: dict[str, object],
 ) -> Iterator[bytes]:
-    """Encode the body of `GET /board` in chunks. ``build_node_provenance`` identifies the responding node and its
-    log index.
+    """Encode the body of `GET /board` in chunks.
+
+    The body has the board's changes since the version ``since``, or the whole board if that version is unknown.
+
+    ``as_of`` holds the fields that identify the responding node and its log index.
     """
     board, known = state.as_project(project.regions).tasks, versions.find(project, since)
     head = {**as_of, "whole": known is None}
@@ -147,8 +174,8 @@ def encode_board_changes(
 def encode_board_excerpt(
     snapshot: FullBoardSnapshot, project: state.Project, names: Sequence[str], each: int, as_of: dict[str, object]
 ) -> Iterator[bytes]:
-    """Encode the body of `GET /board/excerpt` in chunks. The snapshot must be that of the given version of the
-    project.
+    """Encode the body of `GET /board/excerpt` in chunks, with the tasks ``names`` and the first ``each`` tasks in
+    every state. ``snapshot`` must have been built from the same version of the state as ``project``.
     """
     board, tasks = snapshot.board, snapshot.board.tasks
     shown = list(dict.fromkeys([*(name for name in names if name in tasks), *list_first_tasks_per_state(board, each)]))
@@ -169,9 +196,10 @@ def encode_board_excerpt(
 def _list_with_related_tasks(
     tasks: Mapping[str, state.BoardTask], shown: Sequence[str], conflicted: Sequence[str]
 ) -> Iterator[tuple[str, state.BoardTask]]:
-    """Yield the shown tasks and the tasks that they refer to, each once.
+    """Yield each task in ``shown``, and the tasks that it depends on or fails with, without duplicates.
 
-    A task that has had a conflict may wait for any other such task, so if one is shown, all are included.
+    ``conflicted`` lists the tasks that have had a merge conflict. Such a task may wait for any other task in that list.
+    So if ``shown`` has a conflicted task, all conflicted tasks are included.
     """
     sent: set[str] = set()
     for name in shown if set(conflicted).isdisjoint(shown) else (*shown, *conflicted):
@@ -189,7 +217,7 @@ def _encode_board_chunks(
     tasks: Iterable[tuple[str, state.BoardTask | None]],
 ) -> Iterator[bytes]:
     regions, remaining = state.as_project(project.regions), iter(tasks)
-    about = {"project": project.id, "version": board_version(project), "hlc_last": regions.hlc_last.hlc}
+    about = {"project": project.id, "version": get_board_version(project), "hlc_last": regions.hlc_last.hlc}
     always = {
         "rules": regions.tasks.rules,
         "pools": regions.tasks.pools or {},

@@ -1,4 +1,7 @@
-"""Reads the boards for `GET /metrics`. Only a few projects are shown, so that a scrape stays small and quick."""
+"""Collects the metrics of task boards for `GET /metrics`.
+
+Only the most recently changed boards are measured, so that a scrape stays small and quick.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,10 @@ MEASURED_PROJECTS_MAX = 50
 
 
 async def collect_board_gauges(app: web.Application) -> dict[str, BoardGauges]:
-    """Return the gauges of the most recently changed boards, by project. A node that has not caught up has none."""
+    """Return the gauges of the most recently changed task boards, by project.
+
+    A node that has not caught up with the log does not search for boards.
+    """
     node, found = app[NODE_APP_KEY], {}
     for name in (await scan_projects_with_boards(app)).names[:MEASURED_PROJECTS_MAX]:
         if project := get_committed_project(node, name):

@@ -1,13 +1,13 @@
 """Checks a parsed proposal before it enters the queue: admission, rate limits per signer and project, and secrets.
 
-Admission uses the identities that this node has applied. They may lag behind the entries that another node has already
-acknowledged, but 401 and 403 are final responses. So if the registry causes a refusal, the node first applies
-everything that was committed when the request arrived, and then checks again. It does so once per request, however many
-proposals the request holds.
+Admission uses this node's copy of the registered identities. That copy may lag behind log entries that another node has
+already acknowledged, but 401 and 403 are final responses. So if the identities cause a refusal, the node first applies
+everything that was committed when the request arrived, and then checks again. The node catches up only once per
+request, however many proposals the request holds.
 
 Refusals of an authenticated signer are recorded in the node's list of refusals (`GET /rejections`), where operators see
-who tried what. Refusals of unauthenticated requests are not, because anyone could fill the list with them and push out
-the real ones.
+who tried what. Refusals of unauthenticated requests are not recorded, because anyone could fill the list with them and
+push out the refusals that matter.
 
 The scan for secrets comes last (cluster/proposals/secret_check.py). A proposal that contains a secret is refused, and
 its project is quarantined. Only admitted proposals are scanned, so strangers cannot quarantine a project.
@@ -30,39 +30,56 @@ from swoosh.proposal import DEFAULT_PROJECT
 
 T = TypeVar("T")
 AdmissionCheck = Callable[[Any], T | Refused]
-"""Checks whether one document may be admitted."""
+"""Is a function that checks whether one signed document, such as a proposal or a fact, may be admitted.
+
+It returns the admitted value or a refusal.
+"""
 AdmissionResult: TypeAlias = T | Refused | Unavailable
 
 DOCUMENTS_PER_SLICE = 8
-"""This many documents are checked before other requests get a turn, which takes about a millisecond."""
+"""Is the number of signed documents in a batch that are checked before the event loop serves other requests.
+
+Checking that many takes about a millisecond.
+"""
 
 REGISTRY_REFUSAL_CODES = frozenset({Code.UNKNOWN_SIGNER, Code.NOT_AUTHORISED, Code.IDEM_KEY_RESERVED})
-"""These refusals depend on the registered identities, and this node's copy of those may be out of date."""
+"""Lists the refusal codes that depend on the registered identities.
+
+This node's copy of the identities may be out of date, so the node catches up before it sends such a refusal.
+"""
 AUTHENTICATED_REFUSAL_CODES = frozenset({Code.NOT_AUTHORISED, Code.IDEM_KEY_RESERVED})
-"""These refusals are given only after the signature has been verified."""
+"""Lists the refusal codes that admission gives only after it has verified the signature, so that the signer of the
+refused document is known.
+"""
 
 
-async def check_documents(
+async def check_documents_for_admission(
     request: web.Request, judge: AdmissionCheck[T], documents: Sequence[Any]
 ) -> list[AdmissionResult[T]]:
-    """Check each document and return the results in order. Pass on a document that is already a refusal.
+    """Check the admission, rate limits and secrets of each of the signed ``documents``, and return the results in
+    order. An item that is already a refusal is returned unchanged.
 
     Raises:
-        Malformed: `judge` raises it for an invalid document.
+        Malformed: ``judge``, the admission check, has found an invalid document.
     """
     verdicts: list[AdmissionResult[T]] = []
     for position, document in enumerate(documents):
         if position and position % DOCUMENTS_PER_SLICE == 0:
             await request.app[NODE_APP_KEY].clock.sleep(0)
-        verdicts.append(document if isinstance(document, Refused) else await check_document(request, judge, document))
+        verdicts.append(
+            document if isinstance(document, Refused) else await check_document_for_admission(request, judge, document)
+        )
     return verdicts
 
 
-async def check_document(request: web.Request, judge: AdmissionCheck[T], document: Any) -> AdmissionResult[T]:
-    """Check one document's admission, rate limits and secrets.
+async def check_document_for_admission(
+    request: web.Request, judge: AdmissionCheck[T], document: Any
+) -> AdmissionResult[T]:
+    """Check one signed ``document``, such as a proposal, with the admission check ``judge``, the rate limits and the
+    scan for secrets. Return the admitted value, or the reason why the document is not admitted.
 
     Raises:
-        Malformed: `judge` raises it for an invalid document.
+        Malformed: ``judge`` has found the document invalid.
     """
     node, context, verdict = request.app[NODE_APP_KEY], get_request_context(request), judge(document)
     if isinstance(verdict, Refused) and verdict.code in REGISTRY_REFUSAL_CODES and not context.is_current:
@@ -93,9 +110,9 @@ async def check_document(request: web.Request, judge: AdmissionCheck[T], documen
 
 
 def _get_verified_signer(document: Any, verdict: object) -> str:
-    """Return the document's signer, or an empty string if no signature was verified.
+    """Return the signer of ``document`` if the admission result ``verdict`` shows that its signature was verified.
 
-    In an insecure cluster, a document may be unsigned.
+    Otherwise return an empty string, as for an unsigned document in an insecure cluster.
     """
     if not isinstance(document, dict) or document.get("signature") is None:
         return ""

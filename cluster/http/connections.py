@@ -1,7 +1,8 @@
 """Extends aiohttp's connection handler with SWOOSH's own responses to requests that aiohttp cannot parse.
 
-aiohttp quotes such a request in its response and in the log. But a header may hold the secret of another site, since
-the cookies of a single sign-on easily become too long. So only known phrases of aiohttp's messages are repeated.
+aiohttp would quote such a request in its response and in the log. That could leak a secret: a header that is too long
+to parse often holds the cookies of another site's single sign-on. So only known phrases of aiohttp's error messages are
+repeated.
 """
 
 from __future__ import annotations
@@ -33,7 +34,10 @@ SAFE_ERROR_PREFIXES = (
     "Transfer-Encoding can't be present with Content-Length",
     "Invalid character in chunk size",
 )
-"""These beginnings of aiohttp's error messages are safe to repeat. Some messages go on to quote the request."""
+"""Lists the beginnings of aiohttp's error messages that are safe to repeat in a response.
+
+The rest of such a message is left out, because it may quote the request.
+"""
 _log = structlog.get_logger(__name__)
 
 
@@ -44,7 +48,9 @@ class ConnectionHandler(web.RequestHandler):
 
     @property
     def is_idle(self) -> bool:
-        """Return whether the handler has answered every request that it was given."""
+        """Return whether the connection's handler has answered all requests so far, and is waiting for the next
+        request.
+        """
         return self._waiter is not None and not self._waiter.done()
 
     def handle_error(
@@ -70,9 +76,10 @@ class ConnectionHandler(web.RequestHandler):
     async def finish_response(
         self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
     ) -> tuple[web.StreamResponse, bool]:
-        """Send a response.
+        """Send the response ``resp``.
 
-        Replace the one that aiohttp itself produces for an unknown `Expect` header before it calls the application.
+        If aiohttp has produced that response itself, for an unknown `Expect` header and without calling the
+        application, send SWOOSH's own error response instead.
         """
         is_theirs = isinstance(resp, responses.RoutingError) and _has_unknown_expect_header(request)
         ours = self.handle_error(request) if is_theirs else resp
@@ -80,9 +87,10 @@ class ConnectionHandler(web.RequestHandler):
 
 
 def build_handler_factory(runner: web.AppRunner, **options: Any) -> Callable[[], ConnectionHandler]:
-    """Return a factory for `open_port` that creates the handler of each connection to an application.
+    """Return a factory for `open_port` that creates a ``ConnectionHandler`` for each connection to the application of
+    ``runner``.
 
-    The options go to aiohttp.
+    ``options`` are passed to aiohttp's request handler.
     """
     server, loop = runner.server, asyncio.get_running_loop()
     assert server is not None, "await runner.setup() first"
@@ -93,7 +101,9 @@ def build_handler_factory(runner: web.AppRunner, **options: Any) -> Callable[[],
 async def serve_app_on_port(
     app: web.Application, host: str | None, port: int, *, shutdown_seconds: float = 60.0, **options: Any
 ) -> AsyncIterator[int]:
-    """Serve an application, and yield its port. At the end, requests have ``shutdown_seconds`` to finish.
+    """Serve ``app`` on ``host`` and ``port`` during the block, and yield the number of the bound port.
+
+    When the block ends, running requests have ``shutdown_seconds`` to finish.
 
     Raises:
         OSError: The address cannot be bound.

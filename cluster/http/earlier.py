@@ -20,7 +20,7 @@ from cluster.http.request import (
 )
 from cluster.http.responses import EarlyResponse
 from cluster.integrity.earlier_state import StateNotKept
-from cluster.node.look_back import LATEST, PastState
+from cluster.node.look_back import LATEST_LOG_POSITION, PastState
 from cluster.storage.history import LogMark
 from swoosh.errors import Malformed
 from swoosh.outcome import Code, Unavailable
@@ -35,8 +35,8 @@ _UNESCAPED_OFFSET_PATTERN = re.compile(r"([\d-]+[T ][\d:.,]+) ([\d:]+)")
 
 @routes.get("/changes")
 async def get_changes(request: web.Request) -> web.Response:
-    """Respond with each transition of a project after the log position `from` and up to `to`, with its changes and
-    its proposer.
+    """Respond with each transition of a project after the log position `from` and up to the position `to`, with the
+    fields that the transition changed and the name of its signer.
     """
     project = parse_project_parameter(request)
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_CHANGES_LIMIT, CHANGES_LIMIT_MAX))
@@ -44,9 +44,9 @@ async def get_changes(request: web.Request) -> web.Response:
     newest = request.app[NODE_APP_KEY].machine.position.index
     since, upto = (
         parse_log_position(request, "from"),
-        parse_log_position(request, "to") if "to" in request.query else LogMark(newest, LATEST),
+        parse_log_position(request, "to") if "to" in request.query else LogMark(newest, LATEST_LOG_POSITION),
     )
-    if (since.stamp_us == LATEST) == (upto.stamp_us == LATEST) and since > upto:
+    if (since.stamp_us == LATEST_LOG_POSITION) == (upto.stamp_us == LATEST_LOG_POSITION) and since > upto:
         raise Malformed("from: it is after `to`")
     past_state = await read_past_project(request, project, upto, since=since, steps_max=limit)
     known = request.app[NODE_APP_KEY].machine.registry.identity
@@ -59,10 +59,12 @@ async def get_changes(request: web.Request) -> web.Response:
 
 
 def parse_log_position(request: web.Request, name: str) -> LogMark:
-    """Parse a query parameter as a log position, given as an index or a time. A time without an offset is in UTC.
+    """Parse the query parameter ``name`` as a log position, which is a log index or a time.
+
+    A time without an offset is in UTC.
 
     Raises:
-        Malformed: The value is neither, or that entry does not exist yet.
+        Malformed: The value is neither an index nor a time, or the log has no entry with that index yet.
     """
     newest, text = request.app[NODE_APP_KEY].machine.position.index, request.query.get(name, "")
     if not text.isdecimal():
@@ -70,7 +72,7 @@ def parse_log_position(request: web.Request, name: str) -> LogMark:
     index = parse_int_parameter(request, name, newest)
     if index > newest:
         raise Malformed(f"{name}: the newest entry is {newest}, got {index}")
-    return LogMark(index, LATEST)
+    return LogMark(index, LATEST_LOG_POSITION)
 
 
 def _parse_time_us(name: str, text: str) -> int:
@@ -91,7 +93,10 @@ def _parse_time_us(name: str, text: str) -> int:
 
 
 async def read_past_project(request: web.Request, project: str, upto: LogMark, **further: Any) -> PastState:
-    """Read the project's state at an earlier log position. Raise EarlyResponse if it is not available."""
+    """Return the state that ``project`` had at the earlier log position ``upto``.
+
+    Raise EarlyResponse if this node cannot provide that state.
+    """
     node = request.app[NODE_APP_KEY]
     if node.look_back is None:
         reason = "this node keeps no earlier states; GET /wal has the records"
@@ -100,7 +105,7 @@ async def read_past_project(request: web.Request, project: str, upto: LogMark, *
     if isinstance(found, Unavailable):
         raise EarlyResponse(found)
     if isinstance(found, StateNotKept):
-        oldest = node.look_back.oldest_index(project)
+        oldest = node.look_back.find_oldest_state_index(project)
         shown = "none can be shown yet" if oldest is None else f"the oldest that can be shown is {oldest}"
         raise EarlyResponse(responses.build_refusal_response(Code.NOT_KEPT, f"{found.reason}; {shown}", oldest=oldest))
     return found

@@ -1,18 +1,18 @@
 """Implements the fast path, on which the most frequent requests reach their handlers with less work by aiohttp.
 
 A complete request to one of `FAST_PATH_ROUTES` or to WHOOSH's task routes is given to the application's own middleware
-and handler, so its response, limits and checks are those of any other request. Three things differ: parsed heads are
-cached, the handler starts at once instead of in a new task (cluster/runtime/eager.py), and a plain response is written
-directly. Every other request goes through aiohttp as usual.
+and handler, so its response, limits and checks are those of any other request. Three things differ: parsed request
+heads are cached, the handler starts at once instead of in a new task (cluster/runtime/eager.py), and a plain response
+is written directly. Every other request goes through aiohttp as usual.
 
-There are two paths because aiohttp is slower. Through it, the same handler takes almost twice the processor time for a
-read of a state, and half as much again for a proposal, not counting signatures, system calls and consensus. Even an
-empty handler there costs two thirds of a whole read here. Also, request_admission.py can limit the time spent on a
-flood only if the work starts when the request is admitted.
+The fast path exists because aiohttp is slower. Through aiohttp, the same handler takes almost twice the processor time
+for a read of a state, and half as much again for a proposal, not counting signatures, system calls and consensus. Even
+an empty handler in aiohttp costs two thirds of a whole read on the fast path. Also, request_admission.py can limit the
+time spent on a flood of requests only if a request's work starts when the request is admitted.
 
-The middleware of plugins and that of shared_answers.py do not run here, so `FAST_PATH_ROUTES` must have no route that a
-plugin handles. The task routes are left to aiohttp while a plugin has middleware, as during the migration from WHOOSH.
-tests/http/test_both_paths.py checks that both paths give the same responses.
+The middleware of plugins and that of shared_answers.py do not run on the fast path, so `FAST_PATH_ROUTES` must have no
+route that a plugin handles. WHOOSH's task routes are left to aiohttp while a plugin has middleware, as during the
+migration from WHOOSH. tests/http/test_both_paths.py checks that both paths give the same responses.
 """
 
 from __future__ import annotations
@@ -31,20 +31,21 @@ from aiohttp.streams import EMPTY_PAYLOAD
 
 from cluster.http.access import REQUEST_ID_HEADER
 from cluster.http.connections import ConnectionHandler
-from cluster.http.fatal_errors import stop_if_fatal
-from cluster.http.middleware import add_swoosh_headers, check_and_handle
+from cluster.http.fatal_errors import exit_if_error_is_fatal
+from cluster.http.middleware import add_swoosh_headers, check_and_handle_request
 from cluster.http.request import BODY_REQUEST_KEY, NODE_APP_KEY
 from swoosh import limits
 
 FAST_PATH_ROUTES = frozenset({("POST", "/transition"), ("GET", "/state"), ("GET", "/board"), ("GET", "/board/excerpt")})
 TASK_REQUEST_PREFIXES = (b"GET /api/v1/tasks", b"POST /api/v1/tasks/")
-"""Requests to WHOOSH's task routes begin with these bytes."""
+"""Lists the bytes with which a raw HTTP request to one of WHOOSH's task routes begins."""
 HAS_PLUGIN_MIDDLEWARE = web.AppKey("has_plugin_middleware", bool)
 HEAD_BYTES_MAX = 4_096
-HEADERS_MAX = 48
-"""This limit and `HEAD_BYTES_MAX` are below the listener's limits.
+FAST_PATH_HEADERS_MAX = 48
+"""Is the largest number of headers that a request on the fast path may have.
 
-`HEAD_BYTES_MAX` also bounds the memory of the cache.
+This limit and `HEAD_BYTES_MAX` are below the HTTP listener's own limits. `HEAD_BYTES_MAX` also bounds the memory of the
+cache of parsed request heads.
 """
 
 _FAST_REQUEST_PREFIXES = TASK_REQUEST_PREFIXES + tuple(
@@ -52,8 +53,9 @@ _FAST_REQUEST_PREFIXES = TASK_REQUEST_PREFIXES + tuple(
 )
 _REQUEST_ID_PATTERN = re.compile(rb"\r\n[Xx]-[Rr]equest-[Ii][Dd]: ([!-~]++)(?=\r\n)")
 _SLOW_PATH_HEADERS = ("Transfer-Encoding", "Expect", "Upgrade", "Cache-Control")
-"""A request with one of these headers goes through aiohttp. The middleware of shared_answers.py reads
-`Cache-Control`.
+"""Lists the headers that make a request go through aiohttp instead of the fast path.
+
+`Cache-Control` is listed because the middleware of shared_answers.py must read it.
 """
 _NO_TASK: Any = None
 _log = structlog.get_logger(__name__)
@@ -68,9 +70,9 @@ class ParsedRequestHead(NamedTuple):
 
 
 def parse_request_head(data: bytes) -> ParsedRequestHead | None:
-    """Parse the request head at the start of ``data``.
+    """Parse the HTTP request line and headers at the start of ``data``.
 
-    Return None if it is incomplete, or if the request cannot take the fast path.
+    Return None if they are incomplete, or if the request cannot take the fast path.
     """
     end = data.find(b"\r\n\r\n", 0, HEAD_BYTES_MAX)
     if end < 0 or not data.startswith(_FAST_REQUEST_PREFIXES):
@@ -93,12 +95,15 @@ def parse_request_head(data: bytes) -> ParsedRequestHead | None:
 
 @lru_cache(maxsize=1_024)
 def _parse_head_cached(head: bytes) -> tuple[RawRequestMessage, int] | None:
-    """Parse a head with aiohttp, and return it with the length of its body.
+    """Parse the request line and headers in ``head`` with aiohttp's parser, and return the parsed message and the
+    length of the request's body.
 
     Return None if the request cannot take the fast path.
     """
     loop = asyncio.get_running_loop()
-    parser = HttpRequestParser(BaseProtocol(loop), loop, HEAD_BYTES_MAX, max_headers=HEADERS_MAX, auto_decompress=False)
+    parser = HttpRequestParser(
+        BaseProtocol(loop), loop, HEAD_BYTES_MAX, max_headers=FAST_PATH_HEADERS_MAX, auto_decompress=False
+    )
     try:
         [(message, _)], _, _ = parser.feed_data(head)
     except (HttpProcessingError, ValueError):
@@ -121,7 +126,10 @@ class FastPath:
                 self._routes[key].add_app(app)
 
     def may_handle_request(self, data: bytes) -> bool:
-        """Return False for a request that the middleware of a plugin must see."""
+        """Return whether the fast path may serve the raw request ``data``.
+
+        It may not serve a request to WHOOSH's task routes while a plugin has middleware, which must see such requests.
+        """
         return not (data.startswith(TASK_REQUEST_PREFIXES) and self._app[HAS_PLUGIN_MIDDLEWARE])
 
     async def serve_request(self, connection: ConnectionHandler, head: ParsedRequestHead, data: bytes) -> bool:
@@ -136,7 +144,7 @@ class FastPath:
                 route = await self._app.router.resolve(request)
                 route.add_app(self._app)
             request._match_info = route  # what aiohttp's application would do
-            response = await check_and_handle(request, route.handler)
+            response = await check_and_handle_request(request, route.handler)
             body = response.body if isinstance(response, web.Response) else None
             if isinstance(body, bytes) and response.keep_alive is None and not message.should_close:
                 add_swoosh_headers(request, response)
@@ -150,7 +158,7 @@ class FastPath:
         except ConnectionError:
             return False
         except Exception as error:  # a part of the response may have been sent
-            stop_if_fatal(error, request.path)
+            exit_if_error_is_fatal(error, request.path)
             _log.exception("handler raised", method=request.method, path=request.path)
             return False
         return response.keep_alive is not False

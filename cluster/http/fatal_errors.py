@@ -7,11 +7,13 @@ from cluster.runtime.exits import ExitCode
 from swoosh.errors import CorruptDataError
 
 
-def stop_if_fatal(error: Exception, path: str) -> None:
-    """End the process if its stored data is damaged, or if it has no memory left. Otherwise, return.
+def exit_if_error_is_fatal(error: Exception, path: str) -> None:
+    """End the process if ``error`` shows that the node's stored data is damaged or that no memory is left.
 
-    A node must not vote based on damaged data. A leader without memory can only refuse, so another must take over.
-    ``path`` is the request's path with secrets redacted.
+    Otherwise, return.
+
+    A node must not vote based on damaged data. A leader without memory can only refuse requests, so another node must
+    become the leader. ``path`` is the request's path with secrets redacted.
     """
     if isinstance(error, CorruptDataError):
         exits.exit_fatally(ExitCode.DAMAGED, str(error), path=path)

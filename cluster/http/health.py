@@ -13,7 +13,7 @@ from typing import Any, Literal, NamedTuple
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.project_status import build_status_fields
+from cluster.http.project_status import build_project_status_fields
 from cluster.http.request import (
     NODE_APP_KEY,
     READ_THROTTLE,
@@ -55,9 +55,9 @@ class QuorumStatus(NamedTuple):
 
 @routes.get("/health")
 async def get_health(request: web.Request) -> web.Response:
-    """Respond with the node's health, with the fields of the brief and of v1.0.0.
+    """Respond with the node's health, in the fields that the design brief and release v1.0.0 define.
 
-    Fields are null until the node has verified their values.
+    A field is null until the node has verified its value.
     """
     await request.app[READ_THROTTLE].wait()
     node = request.app[NODE_APP_KEY]
@@ -147,14 +147,14 @@ def is_leader(node: Node) -> bool:
 
 
 def collect_outbox_gauges(node: Node) -> dict[str, dict[str, int | float]] | None:
-    """Return the counts of each outbox that has a sink.
+    """Return the gauge values of each outbox that has a sink, by the outbox's name.
 
-    Return None on followers, since only the leader delivers records.
+    Return None on a follower, since only the leader delivers records.
     """
     if not is_leader(node):
         return None
     now_us = node.clock.wall_us()
-    return {each.name: each.gauges(now_us) for each in node.providers if isinstance(each, Outbox)}
+    return {each.name: each.collect_gauges(now_us) for each in node.providers if isinstance(each, Outbox)}
 
 
 def compute_quorum_status(node: Node) -> QuorumStatus:
@@ -168,14 +168,14 @@ def compute_quorum_status(node: Node) -> QuorumStatus:
 
 
 def describe_snapshot_transfers(node: Node) -> dict[str, Any]:
-    """Describe the snapshot transfers to and from this node, and name the members for which the leader keeps its
-    log.
+    """Describe the snapshot transfers to and from this node, and name the members for which the leader keeps old
+    log entries.
     """
-    lent = node.donor.loan
+    lent = node.donor.active_loan
     return {
         "here": node.installer.progress,
         "lent": None if lent is None else {"peer": lent.peer, "index": lent.index},
-        "waited_for": node.raft.retention.leases(),
+        "waited_for": node.raft.retention.list_active_leases(),
     }
 
 
@@ -203,7 +203,9 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         peers_reachable={peer.id: peer.reachable for peer in peers},
         peers_lag={peer.id: peer.lag for peer in peers},
         peers_forwardable={peer.id: peer.id not in node.peer_checks.unreachable for peer in peers if peer.reachable},
-        settings_differ={setting: len(others) for setting, others in node.peer_checks.compare_settings().items()},
+        settings_differ={
+            setting: len(others) for setting, others in node.peer_checks.map_settings_to_differing_members().items()
+        },
         watchers=watchers,
         disk_stalled_s=raft.stalled_s or 0.0,
         disk_free_bytes=node.disk.free_bytes,
@@ -223,7 +225,7 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         caller_certificate_seconds_left=_seconds_until(node, get_caller_certificate_expiry(node)),
         log_writes_dropped=logs.get_dropped_write_count(),
         backup_age_s=node.clock.monotonic() - node.donor.backed_up_at,
-        snapshot_check_running_s=node.snapshots.check_running_s,
+        snapshot_check_running_s=node.snapshots.check_elapsed_seconds,
         is_cleanup_pending=node.cleanup.progress.is_pending,
         providers_well={provider.name: provider.problem is None for provider in node.providers}
         if is_leader(node)
@@ -254,9 +256,9 @@ def compute_health_status(node: Node, quorum: QuorumStatus) -> str:
 
 
 def _build_project_fields(node: Node, project: Project | None) -> dict[str, Any]:
-    """Build the fields of `GET /health` about one project.
+    """Build the fields of `GET /health` that describe one project.
 
-    Anybody may read them, so `waiting_for` is null if other reads need a token.
+    Anybody may read these fields, so `waiting_for` is null on a node whose other routes need a read token.
     """
     if project is None or not isinstance(project.regions, state.ProjectRegions):
         names = (
@@ -274,7 +276,7 @@ def _build_project_fields(node: Node, project: Project | None) -> dict[str, Any]
     status = (
         {"condition": get_project_condition(project.regions), "waiting_for": None}
         if node.config.read_tokens
-        else build_status_fields(node, project.id, project.regions)
+        else build_project_status_fields(node, project.id, project.regions)
     )
     return {
         "licensed": project.regions.boot.licensed and project.regions.license.phase != "EXPIRED",

@@ -1,10 +1,9 @@
-"""Receives messages from HMMM at `POST /hmmm/messages`.
+"""Receives messages of the outside system HMMM at `POST /hmmm/messages`, and lists the council votes that the leader
+has collected at `GET /council/votes`.
 
-`GET /council/votes` lists the votes that the leader has collected.
-
-A node does not speak libp2p. A bridge posts each message as the JSON it was sent as, to any node, as often as it likes.
-Votes go to the leader's list, and proposals are handled as in `POST /transition`. All other messages are ignored, and
-the response says so.
+A node does not speak libp2p, so a bridge posts each message as its original JSON. The bridge may post to any node, and
+may repeat a message. The leader collects the votes, and proposals are handled as in `POST /transition`. All other
+messages are ignored, and the response says so.
 """
 
 from __future__ import annotations
@@ -30,19 +29,19 @@ routes = web.RouteTableDef()
 
 
 @routes.post("/hmmm/messages")
-async def post_message(request: web.Request) -> web.Response:
-    """Handle one HMMM message."""
+async def post_hmmm_message(request: web.Request) -> web.Response:
+    """Handle one HMMM message: pass a vote to the leader, submit a proposal, and ignore any other type of message."""
     document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE))
-    found = hmmm_votes.parse_message(document)
-    if found is None:
-        reason = f"only {hmmm_votes.VOTE} and {hmmm_votes.PROPOSAL} change anything here"
+    message = hmmm_votes.parse_hmmm_message(document)
+    if message is None:
+        reason = f"only {hmmm_votes.VOTE_MESSAGE_TYPE} and {hmmm_votes.PROPOSAL_MESSAGE_TYPE} change anything here"
         return responses.build_ok_response(
             {"success": True, "type": document["type"], "became": "ignored", "reason": reason}
         )
-    if isinstance(found, SubmittedVote):
-        return await _handle_vote(request, found)
-    set_request_project(request, found.get("project", DEFAULT_PROJECT))
-    [answer] = await transition.check_and_submit_proposals(request, [found])
+    if isinstance(message, SubmittedVote):
+        return await _handle_vote(request, message)
+    set_request_project(request, message.get("project", DEFAULT_PROJECT))
+    [answer] = await transition.check_and_submit_proposals(request, [message])
     return responses.build_outcome_response(answer)
 
 
@@ -52,7 +51,7 @@ async def _handle_vote(request: web.Request, vote: SubmittedVote) -> web.Respons
     return responses.build_ok_response(
         {
             "success": True,
-            "type": hmmm_votes.VOTE,
+            "type": hmmm_votes.VOTE_MESSAGE_TYPE,
             "became": polled.became,
             "project": polled.project,
             "election": vote.election,
@@ -64,10 +63,10 @@ async def _handle_vote(request: web.Request, vote: SubmittedVote) -> web.Respons
 
 
 @routes.get("/council/votes")
-async def get_votes(request: web.Request) -> web.Response:
-    """Respond with the votes collected for a project's council, each as it was received.
+async def get_council_votes(request: web.Request) -> web.Response:
+    """Respond with the votes that the leader has collected for a project's council, each as it was received.
 
-    They are not part of the state.
+    The collected votes are not part of the replicated state.
     """
     node = request.app[NODE_APP_KEY]
     polled = await _tally_votes_on_leader(request, parse_project_parameter(request), None)

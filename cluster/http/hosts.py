@@ -1,7 +1,8 @@
-"""Checks the `Host` header, on a node that has `http.hosts`.
+"""Checks the `Host` header of requests, on a node whose configuration sets `http.hosts`.
 
-A web page can have its own name point to this machine (DNS rebinding). The browser then lets it read the node's
-answers, and sends the page's name as `Host`. An IP address cannot be rebound, so it is always accepted.
+The check prevents DNS rebinding, in which a hostile web page makes its own host name point to this machine. The browser
+then lets that page read the node's responses, and sends the page's host name as `Host`. An IP address cannot be
+rebound, so it is always accepted.
 """
 
 from __future__ import annotations
@@ -17,10 +18,11 @@ HOST_REFUSAL_ADVICE = (
 )
 
 
-def is_foreign_host(host: str | None, admitted: Collection[str]) -> bool:
-    """Return whether a node that allows only the ``admitted`` names must refuse a request with this `Host` header.
+def is_disallowed_host(host: str | None, admitted: Collection[str]) -> bool:
+    """Return whether a node that allows only the ``admitted`` host names must refuse a request whose `Host` header is
+    ``host``.
 
-    Browsers always send the header.
+    A request without the header is allowed, because browsers always send it.
     """
     if not admitted or host is None:
         return False
@@ -32,9 +34,9 @@ def is_foreign_host(host: str | None, admitted: Collection[str]) -> bool:
 
 
 def format_host_refusal(host: str) -> str:
-    """Format the reason for refusing a host name.
+    """Format the reason for refusing a request with the `Host` header ``host``.
 
-    It names the option, because clients show the reason but not always the advice.
+    The reason names the option `--allow-host`, because clients show a refusal's reason but not always its advice.
     """
     name = found["name"] if (found := _HOST_HEADER_PATTERN.fullmatch(host)) and found["name"] else "NAME"
     name = name if re.fullmatch(r"[\w.-]{1,253}", name, re.ASCII) else "NAME"

@@ -1,9 +1,10 @@
-"""Authorises reads with the token of a key (cluster/security/key_tokens.py), on a node whose reads need a token.
+"""Authorises reads with a token that a registered key has signed (cluster/security/key_tokens.py), on a node whose
+reads need a token.
 
 Only admins and invited keys may read in this way. Other registered keys still need one of the node's read tokens. The
-registry is checked on every request, so a revocation takes effect as soon as this node has applied it, and it ends open
-streams too. A key that is limited to some projects reads only those, ``@cluster``, and the routes that show no
-project's content.
+registry is checked on every request, so the revocation of a key takes effect as soon as this node has applied it, and
+also ends the key's open event streams. A key that is limited to some projects may read only those projects,
+``@cluster``, and the routes that show no project's content.
 """
 
 from __future__ import annotations
@@ -33,9 +34,9 @@ _SINGLE_PROJECT_PATHS = frozenset(
         *("/view/board", "/view/task", "/view/usage", "/view/graph"),
     }
 )
-"""These routes return data only about the project in their query.
+"""These routes return data only about the project that their query names.
 
-A key that is limited to some projects cannot read a route that is in neither set.
+A key that is limited to some projects may read only these routes and those in ``_PROJECT_INDEPENDENT_PATHS``.
 """
 
 
@@ -50,8 +51,10 @@ class _KeyReaderState:
 _KEY_READER_STATE = web.AppKey("key_readers", _KeyReaderState)
 
 
-def set_up_key_readers(app: web.Application, node: Node) -> None:
-    """Let an application accept the tokens of keys, and end their streams when they may no longer read."""
+def enable_key_token_reads(app: web.Application, node: Node) -> None:
+    """Let ``app`` accept read tokens that registered keys have signed, and close a key's event streams once that
+    key may no longer read.
+    """
     readers = app[_KEY_READER_STATE] = _KeyReaderState()
     seen = node.machine.registry.cluster.identities
 
@@ -60,18 +63,18 @@ def set_up_key_readers(app: web.Application, node: Node) -> None:
         if seen is not node.machine.registry.cluster.identities:
             seen = node.machine.registry.cluster.identities
             for request in list(readers.streams.values()):
-                if request.transport is not None and not admit_key_token(request):
+                if request.transport is not None and not authorise_by_key_token(request):
                     request.transport.close()
 
     node.on_applied.append(end_streams)
 
 
-def admit_key_token(request: web.Request) -> bool:
-    """Return whether the request has the token of a key that may make it.
+def authorise_by_key_token(request: web.Request) -> bool:
+    """Return whether the request's token is signed by a registered key that may make this request.
 
-    Remember an admitted stream, so that it can be ended later.
+    Remember an authorised request for an event stream, so that the stream can be closed if the key loses its access.
     """
-    key = _verify_token_key(request)
+    key = _find_token_signer(request)
     if key is None or _find_key_denial(request, key) is not None:
         return False
     if request.path == "/watch":
@@ -80,15 +83,15 @@ def admit_key_token(request: web.Request) -> bool:
 
 
 def raise_if_key_denied(request: web.Request) -> None:
-    """Raise HttpAccessDenied with the exact reason if a request has the token of a registered key that may not make
-    it.
+    """Raise ``HttpAccessDenied`` with the exact reason if the request's token is signed by a registered key that
+    may not make this request.
     """
-    key = _verify_token_key(request)
+    key = _find_token_signer(request)
     if key is not None and (refusal := _find_key_denial(request, key)):
         raise refusal
 
 
-def _verify_token_key(request: web.Request) -> str | None:
+def _find_token_signer(request: web.Request) -> str | None:
     """Return the registered key that has signed the request's token for this cluster, or None."""
     node, token = request.app[NODE_APP_KEY], extract_bearer_token(request.headers.get("Authorization", ""))
     key = extract_claimed_principal(token)
@@ -119,7 +122,7 @@ def _find_key_denial(request: web.Request, key: str) -> HttpAccessDenied | None:
 
 
 def _is_within_key_projects(identity: Identity, request: web.Request) -> bool:
-    """Return whether a read shows only data of the projects that this key may read."""
+    """Return whether the read ``request`` shows only data of the projects that ``identity`` may read."""
     if not identity.projects or request.path in _PROJECT_INDEPENDENT_PATHS:
         return True
     is_of_one = request.path in _SINGLE_PROJECT_PATHS or request.path.startswith("/transitions/")

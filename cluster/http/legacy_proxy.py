@@ -1,15 +1,16 @@
 """Implements ``swoosh shim``, a reverse proxy for callers that can be neither changed nor given a middleware.
 
-It does for them what swoosh/client/shim.py does inside a program. It adds the missing fields to a POST, and retries it
-on any node until one can answer or time runs out. Everything else is streamed unchanged, with the headers that HTTP
-requires of a proxy (RFC 9110 §7.6).
+The proxy does for these callers what swoosh/client/shim.py does inside a program. It adds the missing fields to a POST,
+and retries the POST on any node until a node can answer or time runs out. Everything else is streamed unchanged, with
+the headers that HTTP requires of a proxy (RFC 9110 §7.6).
 
-A proposal names the state it is based on. So its hash serves as an idempotency key that survives the caller's own
-retries and a restart of this proxy. A request on WHOOSH's routes names no state: the same claim may be a retry, or a
-new request after an election. Only a node can tell the two apart, so the node creates the key for these.
+A proposal names the state that it is based on. So the proposal's hash serves as an idempotency key that survives the
+caller's own retries and a restart of this proxy. A request on WHOOSH's routes names no state: a repeated claim may be a
+retry, or a new request after an election. Only a node can tell the two apart, so the node creates the idempotency key
+for such a request.
 
-The proxy must not follow redirects, cache, or evaluate requests. It responds by itself only if no node did. It keeps no
-data, so it may be killed at any moment, and any number of proxies may run.
+The proxy must not follow redirects, cache, or evaluate requests. It responds by itself only if no node has responded.
+It keeps no data, so it may be killed at any moment, and any number of proxies may run.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ BODY_TIMEOUT_SECONDS = 10.0
 IDLE_TIMEOUT_SECONDS = 30.0
 SHUTDOWN_GRACE_SECONDS = 15.0
 """Requests may take this long to finish after a stop signal, so that callers learn their outcomes."""
-VIA_HEADER_NAME = "swoosh-shim"
+VIA_HEADER_PSEUDONYM = "swoosh-shim"
 _HOP_BY_HOP_HEADERS = frozenset(
     {
         *("connection", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"),
@@ -56,9 +57,9 @@ HeaderPairs = list[tuple[str, str]]
 
 
 class ShimProxy:
-    """Forwards requests to the endpoints, starting with the one that responded last.
+    """Forwards the requests of legacy callers to a cluster's endpoints, starting with the endpoint that responded last.
 
-    It needs a running event loop. ``endpoints`` are base URLs of nodes or of a load balancer.
+    The proxy needs a running event loop. ``endpoints`` are base URLs of nodes or of a load balancer.
     """
 
     def __init__(self, endpoints: Sequence[str], policy: Policy, clock: Clock) -> None:
@@ -76,7 +77,7 @@ class ShimProxy:
         return app
 
     async def close(self) -> None:
-        """Release the connections."""
+        """Close the proxy's connections to the endpoints."""
         await self._upstream.close()
 
     # --- requests -----------------------------------------------------------------------------------------------------
@@ -127,9 +128,9 @@ class ShimProxy:
         return await self._shim.carry(call, send, ask_window)
 
     async def _send_non_post(self, request: web.Request, headers: HeaderPairs, body: bytes) -> aiohttp.ClientResponse:
-        """Send a request that is not a POST.
+        """Forward a request that is not a POST, and return the endpoint's response.
 
-        Try each endpoint in turn for a read, without waiting, and send other methods once.
+        For a read, try each endpoint in turn without a pause. Send a request with any other method only once.
         """
         for left in reversed(range(len(self._endpoints) if request.method in responses.READ_METHODS else 1)):
             try:
@@ -203,7 +204,7 @@ def build_forwarded_headers(headers: Iterable[tuple[str, str]], caller: str) -> 
     ]
     before = [text for name, text in kept if name.lower() == "x-forwarded-for"]
     kept = [(name, text) for name, text in kept if name.lower() != "x-forwarded-for"]
-    return [*kept, ("X-Forwarded-For", ", ".join([*before, caller])), ("Via", f"1.1 {VIA_HEADER_NAME}")]
+    return [*kept, ("X-Forwarded-For", ", ".join([*before, caller])), ("Via", f"1.1 {VIA_HEADER_PSEUDONYM}")]
 
 
 def remove_hop_by_hop_headers(headers: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
@@ -222,7 +223,11 @@ def _is_streaming_request(request: web.Request) -> bool:
 
 
 async def relay_response(request: web.Request, answer: aiohttp.ClientResponse) -> web.StreamResponse:
-    """Send the upstream response to the caller. Send it whole if the proxy has read it, and stream it otherwise."""
+    """Send the endpoint's response ``answer`` to the caller.
+
+    Send an error response to a POST in one piece, since the proxy has already read its body. Stream every other
+    response.
+    """
     headers = list(remove_hop_by_hop_headers(answer.headers.items()))
     if request.method == "POST" and answer.status >= HTTPStatus.BAD_REQUEST:
         body = await answer.read()

@@ -2,8 +2,9 @@
 
 aiohttp waits without limit for the end of a request's headers. So a `GuardedConnection` wraps each connection, and
 closes it if it is idle or takes too long to send its headers. After the headers, the module `request` limits the body.
-The wrapper also decides whether a request takes the fast path (fast_path.py) or goes to aiohttp. TLS ends below all
-that (cluster/network/tls_port.py), so both paths work over it.
+
+The `GuardedConnection` also decides whether a request takes the fast path (fast_path.py) or goes to aiohttp. TLS is
+handled in a lower layer (cluster/network/tls_port.py), so both paths work over TLS.
 """
 
 from __future__ import annotations
@@ -28,25 +29,31 @@ from cluster.network.opening import add_acceptor_servers, open_port
 from cluster.network.tls_port import TlsPort
 from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.eager import run_eagerly
-from cluster.security.caller_certificate import CallerCertificate
+from cluster.security.caller_certificate import CallerCertificateReloader
 
 HEADER_LINE_BYTES_MAX = 8_190
 HEADER_LINES_MAX = 64
 LINGER_SECONDS = 1.0
 DISABLED_TIMEOUT_SECONDS = 1e9
-"""Turns off aiohttp's own timeout, which does not see every request. `GuardedConnection` closes idle connections."""
+"""This very long duration turns off aiohttp's keep-alive timeout, which does not see every request.
+
+`GuardedConnection` closes idle connections instead.
+"""
 BODY_WAIT_SECONDS = 0.1
-"""The fast path waits this long for a body that arrives after its head. Slower requests are passed on to aiohttp."""
+"""The fast path waits this many seconds for a request body that arrives after the headers.
+
+A slower request is passed on to aiohttp.
+"""
 DRAIN_POLL_SECONDS = 0.02
 SHUTDOWN_GRACE_SECONDS = 1.0
-"""Responses may take this long to finish when the port closes.
+"""Unfinished responses get this many seconds to finish when the port closes.
 
-The node has stopped by then, so no request waits for it.
+The node has already stopped when the port closes, so no request is still waiting for the node.
 """
 
 
 class HttpListener:
-    """Serves one application on one port."""
+    """Serves one aiohttp application on one port, and limits the number and duration of its connections."""
 
     def __init__(self, app: web.Application, clock: Clock, limits: ListenerLimits) -> None:
         self._clock = clock
@@ -61,10 +68,12 @@ class HttpListener:
             RequestAdmission(clock, app[NODE_APP_KEY].submitter.set_unread_requests),
         )
 
-    async def start(self, host: str, port: int, certificate: CallerCertificate | None = None) -> None:
-        """Bind and listen; port 0 picks a free one. With a certificate, the port speaks TLS too.
+    async def start(self, host: str, port: int, certificate: CallerCertificateReloader | None = None) -> None:
+        """Bind to ``host`` and ``port``, and start listening.
 
-        Raises OSError if the address cannot be bound.
+        Port 0 picks a free port. With a ``certificate``, the port accepts TLS too.
+
+        Raise OSError if the address cannot be bound.
         """
         await self._runner.setup()
         if certificate is None:
@@ -135,10 +144,10 @@ class HttpListener:
 
 
 class _TlsRequiredProtocol(asyncio.Protocol):
-    """Responds that plain HTTP is not served.
+    """Tells a client that has connected without TLS that plain HTTP is not served.
 
-    It discards incoming data for a moment, because closing a connection with unread data would reset it, and the caller
-    would lose the response.
+    The protocol then discards incoming data for a moment, because closing a connection with unread data would reset the
+    connection, and the client would lose the response.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -212,7 +221,10 @@ class GuardedConnection(asyncio.Protocol):
         self._handler.connection_made(transport)
 
     def _evict_idle_connection(self) -> bool:
-        """Close a connection that is waiting for its next request. Return whether there was one."""
+        """Close one connection that is waiting for its next request, to make room for a new connection.
+
+        Return whether an idle connection was found.
+        """
         idle = next((each for each in self._connections if each._idle_since is not None), None)
         if idle is None or idle._transport is None:
             return False
@@ -281,7 +293,10 @@ class GuardedConnection(asyncio.Protocol):
         self.data_received(self._take_backlog())
 
     def _take_backlog(self) -> bytes:
-        """Empty the backlog and resume reading. This comes before aiohttp gets the data, since it may pause again."""
+        """Remove and return the data that arrived during the previous request, and resume reading from the connection.
+
+        Call this before passing the data to aiohttp, since aiohttp may pause reading again.
+        """
         data, self._backlog = bytes(self._backlog), bytearray()
         if data and self._transport is not None and not self._transport.is_closing():
             self._transport.resume_reading()
@@ -314,9 +329,9 @@ class GuardedConnection(asyncio.Protocol):
         return self._in_aiohttp or self._holds_request
 
     def on_headers_complete(self) -> bool:
-        """Stop the header timeout, since aiohttp has a request's whole head.
+        """Stop the header timeout, because aiohttp has received all headers of a request.
 
-        Return False if the connection has been closed meanwhile.
+        Return whether the connection is still open.
         """
         self._in_aiohttp, self._idle_since = True, None
         self._head_timer = _cancel_timer(self._head_timer)
@@ -329,7 +344,10 @@ class GuardedConnection(asyncio.Protocol):
             self._idle_timer = self._clock.call_later(self._limits.idle, self._close_if_idle)
 
     def _close_if_idle(self) -> None:
-        """Close the connection if it has been idle for too long. Requests do not reset the timer, which saves time."""
+        """Close the connection if it has been idle for too long, or else restart the idle timer for the remaining time.
+
+        The idle time is checked here because resetting the timer on every request would be slower.
+        """
         assert self._transport is not None
         self._idle_timer = None
         if self._idle_since is None or self._transport.is_closing():
@@ -357,11 +375,11 @@ def _cancel_timer(timer: TimerHandle | None) -> TimerHandle | None:
 
 
 class _RequestEndNotifier(AbstractAccessLogger):
-    """Notifies a connection when a request that aiohttp handled is over, which means that its response is written and
-    its body has arrived.
+    """Notifies a connection when a request that aiohttp handled is over, which means that the response is written and
+    the request's body has arrived.
 
-    A refusal may be sent before the body arrives. If that body were read as a new request, it could get a response of
-    its own.
+    The body matters because a refusal may be sent before the body arrives. If that late body were read as a new
+    request, it could get a response of its own.
     """
 
     def log(self, request: web.BaseRequest, response: web.StreamResponse, time: float) -> None:

@@ -1,7 +1,7 @@
 """Serves `GET /members`, which shows whether the cluster is healthy, and each member's report about itself.
 
-A node alone knows little about its peers, so it asks each of them over the peer port. It asks at most once in
-`CACHE_TTL_SECONDS`, however many callers there are, and never when nobody calls.
+A node knows little about its peers, so it asks each peer for a report over the peer port. It asks at most once in
+`CACHE_TTL_SECONDS`, however many clients call the route, and never when no client calls it.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ MEMBER_REPORT_CALL = PeerCall[str, MemberReport]("/peer/report", None, Decoder(M
 class CachedValue(Generic[T]):
     """Caches a value that many requests need.
 
-    It is computed again after `CACHE_TTL_SECONDS`, or when the leader changes.
+    The value is computed again after `CACHE_TTL_SECONDS`, or when the cluster's leader changes.
     """
 
     def __init__(self, node: Node, find: Callable[[], Coroutine[Any, Any, T]]) -> None:
@@ -87,11 +87,10 @@ class CachedValue(Generic[T]):
         return await asyncio.shield(self._found)
 
 
-class MemberReports:
-    """Collects the newest report of every member that responds.
+class MemberReportCollector:
+    """Collects the newest report of every cluster member that responds.
 
-    Args:
-        peers: It is None if this node cannot ask other members, as in tests.
+    ``peers`` is None if this node cannot ask other members, as in tests.
     """
 
     def __init__(self, node: Node, peers: PeerConnections | None = None) -> None:
@@ -141,8 +140,11 @@ class MemberReports:
         return [answer for found, _ in answers for answer in found]
 
     async def run(self) -> None:
-        """Log why members are unreachable, until cancelled. Only one of two members opens their consensus link, so
-        the other would not see a reason without asking."""
+        """Log why members are unreachable, periodically until cancelled.
+
+        Of any two members, only one opens the Raft connection between them. The other member learns why the connection
+        fails only by asking for a report, as this loop does.
+        """
         logged: dict[str, str] = {}
         while True:
             await self._node.clock.sleep(UNREACHABLE_LOG_INTERVAL_SECONDS)
@@ -158,7 +160,8 @@ class MemberReports:
 
     async def _ask_all_for_reports(self) -> dict[str, MemberReport]:
         peers = sorted(
-            {*(peer.id for peer in self._node.raft.peers()), *list_joining(self._node)} - {self._node.config.node_id}
+            {*(peer.id for peer in self._node.raft.peers()), *list_joining_nodes(self._node)}
+            - {self._node.config.node_id}
         )
         answers = dict(
             zip(
@@ -193,17 +196,20 @@ class MemberReports:
             return [], f"cannot be reached: {error}"
 
 
-def list_joining(node: Node) -> list[str]:
-    """List the nodes that a change of members is adding. They have no vote yet, but they do have the data."""
+def list_joining_nodes(node: Node) -> list[str]:
+    """List the ids of the nodes that the current membership change is adding.
+
+    These nodes have the cluster's data, but no vote yet.
+    """
     members = node.machine.registry.cluster.members
     return sorted(members.change.adding.keys() - members.nodes.keys()) if members.change else []
 
 
 def _describe_differing_settings(node: Node) -> Iterator[str]:
-    """Yield a message for each setting that differs from other members.
+    """Yield a message for each setting in which this node differs from other members.
 
-    Such a difference does not make a node `degraded`, because settings are changed node by node, and a script that does
-    so waits for each node to be healthy.
+    Such a difference does not make a node `degraded`, because settings are changed node by node, and a script that
+    changes them waits for each node to be healthy.
     """
     for setting, others in node.peer_checks.differing_settings().items():
         yield f"{setting} differs from {' and '.join(others)}"
@@ -215,7 +221,7 @@ def _describe_provider_problems(node: Node) -> Iterator[str]:
         yield from (f"{name}: {problem}" for name, problem in health.get_provider_problems(node).items() if problem)
 
 
-MEMBER_REPORTS = web.AppKey("member_reports", MemberReports)
+MEMBER_REPORTS = web.AppKey("member_reports", MemberReportCollector)
 
 
 async def serve_own_report(request: web.Request, peer: str, question: str) -> MemberReport:
@@ -242,7 +248,7 @@ async def encode_members_event(app: web.Application) -> bytes:
 async def build_members_body(app: web.Application) -> dict[str, Any]:
     """Build the body of `GET /members`."""
     node, member_reports = app[NODE_APP_KEY], app[MEMBER_REPORTS]
-    reports, joining = await member_reports.fetch_reports(), list_joining(node)
+    reports, joining = await member_reports.fetch_reports(), list_joining_nodes(node)
     quorum = health.compute_quorum_status(node)
     status, found = health.compute_health_status(node, quorum), build_member_rows(node, reports, member_reports.faults)
     return {
@@ -269,9 +275,10 @@ async def build_members_body(app: web.Application) -> dict[str, Any]:
 
 
 def _describe_license(node: Node) -> dict[str, Any] | None:
-    """Return the license with the field `is_renewed`.
+    """Describe the node's license, and add the field `is_renewed`, which says whether a license authority is
+    configured.
 
-    An authority issues short licenses and renews them, so their near expiry needs no warning.
+    An authority issues short licenses and renews them, so the near expiry of such a license needs no warning.
     """
     license = node.license.describe_license()
     return license and {**license, "is_renewed": bool(node.config.file.kaching.url)}
@@ -294,7 +301,7 @@ def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
     )
     if status == "healthy" and (settings := node.peer_checks.differing_settings()):
         return f"The nodes differ in {', '.join(settings)}; {node.raft.leader} leads, {spare}"
-    if status == "healthy" and (joining := list_joining(node)):
+    if status == "healthy" and (joining := list_joining_nodes(node)):
         return f"{node.raft.leader} leads, the members are connected, {spare}; joining: {', '.join(joining)}"
     if status == "healthy":
         return f"{node.raft.leader} leads, all nodes are connected, {spare}"
@@ -305,29 +312,29 @@ def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
 def build_member_rows(
     node: Node, reports: Mapping[str, MemberReport], faults: Mapping[str, str]
 ) -> list[dict[str, Any]]:
-    """Build a row for every member and joining node, sorted by id.
+    """Build a row of `GET /members` for every member and joining node, sorted by id.
 
-    For a member without a report, show this node's view of it and why the report is missing.
+    For a member without a report, show whether this node can reach the member, and why the report is missing.
     """
-    seen = {peer.id: peer for peer in node.raft.peers()}
+    peers_by_id = {peer.id: peer for peer in node.raft.peers()}
     newest = max(report.commit_index for report in reports.values())
-    same = compare_member_hashes(reports)
-    found = []
-    for member in sorted({*seen, *reports, *list_joining(node)}):
+    hash_agreement = compute_hash_agreement_by_member(reports)
+    rows = []
+    for member in sorted({*peers_by_id, *reports, *list_joining_nodes(node)}):
         report = reports.get(member)
         known = msgspec.structs.asdict(report or MemberReport("unknown", 0, 0, 0))
         del known["plugin_data"], known["elections"]
-        found.append(
+        rows.append(
             {
                 "id": member,
-                "reachable": seen[member].reachable if member in seen else report is not None,
+                "reachable": peers_by_id[member].reachable if member in peers_by_id else report is not None,
                 "lag": None if report is None else max(0, newest - report.applied_index),
-                "agrees": same.get(member),
+                "agrees": hash_agreement.get(member),
                 **known,
                 "trouble": faults.get(member) if report is None else describe_member_problems(report),
             }
         )
-    return found
+    return rows
 
 
 def describe_member_problems(report: MemberReport) -> str | None:
@@ -339,10 +346,11 @@ def describe_member_problems(report: MemberReport) -> str | None:
     return "; ".join(filter(None, (report.trouble, other))) or None
 
 
-def compare_member_hashes(reports: Mapping[str, MemberReport]) -> dict[str, bool]:
-    """Say for each member whether its state hash matches that of most members at the same index.
+def compute_hash_agreement_by_member(reports: Mapping[str, MemberReport]) -> dict[str, bool]:
+    """Return, by member id, whether the member's state hash matches the hash of most members that have applied the same
+    log index.
 
-    Leave out a member that is alone at its index.
+    Leave out a member if no other member is at the same index.
     """
     verified = {member: report for member, report in reports.items() if report.cluster_hash}
     hash_counts: defaultdict[int, Counter[str | None]] = defaultdict(Counter)

@@ -1,8 +1,9 @@
-"""Runs the checks before the handler of every request to the public port, and adds the headers of its response.
+"""Runs the checks that precede the handler of every request to the public port, and adds SWOOSH's headers to the
+response.
 
-Every error in a handler becomes a response here. An unexpected exception is a bug. It is logged with its traceback, and
-the caller learns that the outcome is unknown. All checks are in one middleware because each layer costs time on every
-request. The fast path calls the same middleware.
+Every error in a handler becomes a response here. An unexpected exception is a bug: it is logged with its traceback, and
+the caller learns that the outcome is unknown. All checks are in one middleware because each additional middleware costs
+time on every request. The fast path calls the same middleware.
 """
 
 from __future__ import annotations
@@ -14,8 +15,8 @@ from aiohttp import web
 
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import access, health, hosts, key_readers, page, parameters, responses, transition, views
-from cluster.http.fatal_errors import stop_if_fatal
-from cluster.http.rate import charge_client_address, delay_refusals, get_client_address
+from cluster.http.fatal_errors import exit_if_error_is_fatal
+from cluster.http.rate import charge_client_address, delay_overload_refusals, get_client_address
 from cluster.http.request import (
     IS_PROXIED_REQUEST_KEY,
     METRICS_APP_KEY,
@@ -37,13 +38,14 @@ _WEBHOOK_PATHS = {f"/webhooks/{forge}" for forge in WEBHOOK_READERS}
 PATHS_SERVED_BEFORE_CATCH_UP = frozenset(
     {"/health", "/members", "/health/live", "/metrics", views.SESSION_PATH, *_WEBHOOK_PATHS, *page.PAGE_PATHS}
 )
-"""These routes are served before the node has caught up, and all others are refused until then.
+"""These routes are served before the node has caught up with the log, and all other routes are refused until it has.
 
-Forges send each event only once, so their webhooks are accepted and wait.
+A forge sends each event only once, so a webhook request is accepted and then waits for the node.
 """
 PUBLIC_PATHS = frozenset({"/health", "/metrics", *health.PROBE_PATHS, *page.PAGE_PATHS})
-"""These routes need no token, so monitors and load balancers can read them, and the page can ask for one. WHOOSH's
-routes check tokens themselves."""
+"""These routes need no token, so that monitors and load balancers can read them, and so that the web page can load
+and ask its user for a token. WHOOSH's routes check tokens themselves.
+"""
 SIGNED_BODY_PATHS = frozenset({"/transition", "/transitions", *_WEBHOOK_PATHS})
 """A body posted to these routes carries a signature, so it is accepted for any host name, such as that of a tunnel."""
 UNCHECKED_PATH_PREFIXES: web.AppKey[tuple[str, ...]] = web.AppKey("unchecked")
@@ -56,7 +58,7 @@ _log = structlog.get_logger(__name__)
 
 
 @web.middleware
-async def check_and_handle(request: web.Request, handler: Handler) -> web.StreamResponse:
+async def check_and_handle_request(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Check a request, call its handler if it passes, and turn every error into a response in SWOOSH's format."""
     try:
         _check_host(request)
@@ -72,7 +74,7 @@ async def check_and_handle(request: web.Request, handler: Handler) -> web.Stream
         if isinstance(ended.answer, web.Response):
             response = ended.answer
         else:
-            await delay_refusals(request, [ended.answer])
+            await delay_overload_refusals(request, [ended.answer])
             response = transition.build_early_response(request, ended.answer)
     except Malformed as error:
         response = transition.build_early_response(
@@ -81,7 +83,7 @@ async def check_and_handle(request: web.Request, handler: Handler) -> web.Stream
     except responses.RoutingError as error:
         response = responses.build_routing_error_response(error, _redact_request_path(request))
     except Exception as error:
-        stop_if_fatal(error, _redact_request_path(request))
+        exit_if_error_is_fatal(error, _redact_request_path(request))
         _log.exception("handler raised", method=request.method, path=request.path)
         response = responses.build_internal_error_response(request)
     if access.is_whoosh_path(request.path):
@@ -92,7 +94,7 @@ async def check_and_handle(request: web.Request, handler: Handler) -> web.Stream
 def _log_refusal(request: web.Request, response: web.StreamResponse) -> None:
     """Log a refusal on one of WHOOSH's routes, because callers without a key do not appear in `GET /rejections`.
 
-    Responses that only ask a caller to wait are not logged, or the caller could fill the log with them.
+    Responses that only ask a caller to wait are not logged, because the caller could fill the log with them.
     """
     if refusal := responses.extract_refusal_log_fields(response):
         where = {
@@ -111,7 +113,7 @@ def _redact_request_path(request: web.Request) -> str:
 def _check_host(request: web.Request) -> None:
     """Refuse a request for a host name that is not in `http.hosts`, unless it has a token or is signed."""
     host = request.headers.get("Host")
-    if hosts.is_foreign_host(host, request.app[NODE_APP_KEY].config.hosts) and not has_valid_token(request):
+    if hosts.is_disallowed_host(host, request.app[NODE_APP_KEY].config.hosts) and not has_valid_token(request):
         get_request_context(request).is_foreign = True
         if request.method != "POST" or request.path not in SIGNED_BODY_PATHS:
             key_readers.raise_if_key_denied(request)
@@ -141,9 +143,9 @@ def _check_access(request: web.Request) -> None:
 
 
 def _may_read(request: web.Request) -> bool:
-    """Return whether a node with read tokens allows this read.
+    """Return whether a node that requires read tokens allows the read ``request``.
 
-    It does if the route needs no token or checks tokens itself, or if the request has a valid token.
+    The read is allowed if the route needs no token or checks tokens itself, or if the request has a valid token.
     """
     return request.path in PUBLIC_PATHS or access.is_whoosh_path(request.path) or has_valid_token(request)
 
@@ -156,7 +158,7 @@ def has_valid_token(request: web.Request) -> bool:
     for known in request.app[NODE_APP_KEY].config.read_tokens:
         if hmac.compare_digest(offered, known.encode()):
             return True
-    return key_readers.admit_key_token(request) or access.has_valid_caller_token(request)
+    return key_readers.authorise_by_key_token(request) or access.has_valid_caller_token(request)
 
 
 def _explain_read_denial(request: web.Request) -> str:
@@ -172,15 +174,19 @@ async def on_response_prepare(request: web.Request, response: web.StreamResponse
 
 
 def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> None:
-    """Add the headers that name this node, the leader, the last applied entry and the project's state hash.
+    """Add the response headers that name this node, the leader, the last applied log entry and the project's state
+    hash.
 
-    Count a refusal in the metrics, and scale its Retry-After by the tide's pressure.
+    If the response is a refusal, count it in the metrics, and scale its `Retry-After` header by the current pressure of
+    the tide.
     """
     node, headers = request.app[NODE_APP_KEY], response.headers
     if not responses.is_ok_status(response.status) and (code := response.get(responses.REFUSAL_CODE_KEY)):
         request.app[METRICS_APP_KEY].on_refusal(code)
         now_ms = node.clock.wall_us() // 1000
-        responses.scale_retry_after(response, retry_hints.compute_pressure_percent(node.machine.registry, now_ms))
+        responses.scale_retry_after(
+            response, retry_hints.compute_retry_delay_increase_percent(node.machine.registry, now_ms)
+        )
     if responses.STATE_HASH_HEADER not in headers:
         headers[responses.STATE_HASH_HEADER] = _get_visible_state_hash(request)
     headers["Server"] = "SWOOSH"

@@ -1,7 +1,7 @@
 """Serves `GET /next-steps`, which shows a project's place in the statechart and the steps that may come next.
 
-As with `GET /windows`, time conditions are evaluated with this node's clock. Once a step is proposed, the leader's
-clock counts.
+As with `GET /windows`, time conditions are evaluated with this node's clock. A step that is really proposed is
+evaluated with the leader's clock instead.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.project_status import build_status_fields
+from cluster.http.project_status import build_project_status_fields
 from cluster.http.request import NODE_APP_KEY, build_read_provenance, read_requested_project
 from swoosh import wal
 from swoosh.chart import Chart, Transition
@@ -26,8 +26,8 @@ routes = web.RouteTableDef()
 
 @routes.get("/next-steps")
 async def get_next_steps(request: web.Request) -> web.Response:
-    """Respond with a project's phases, status and last step, and with every step that leaves a current phase,
-    including its guards.
+    """Respond with a project's phases, status and last step, and with every step that can start from one of the
+    current phases, including the step's guards.
     """
     node, project = request.app[NODE_APP_KEY], await read_requested_project(request)
     chart = node.machine.chart
@@ -37,8 +37,8 @@ async def get_next_steps(request: web.Request) -> web.Response:
         {
             "project": project.id,
             "seq": project.seq,
-            "first_seq": node.store.first_seq(project.id),
-            **build_status_fields(node, project.id, project.regions),
+            "first_seq": node.store.read_first_stored_seq(project.id),
+            **build_project_status_fields(node, project.id, project.regions),
             "boxes": [] if project.id == CLUSTER else describe_chart_boxes(chart, project),
             "last": None if last is None else _describe_last_step(chart, project, wal.decode_wal_record(last)),
             "steps": [_describe_next_step(project, step) for step in steps],

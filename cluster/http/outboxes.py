@@ -1,8 +1,8 @@
-"""Shows the waiting and blocked records in the leader's outboxes, and serves two orders with which an admin can
-intervene.
+"""Shows the waiting and blocked records in the leader's outboxes, and serves the admin orders to retry an outbox and to
+skip a record.
 
 An order is signed for one node and one target, written ``OUTBOX`` or ``OUTBOX/PROJECT/SEQ``. When a record is skipped,
-the log notes it with the admin who ordered it.
+the log notes the record and the admin who gave the order.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ async def get_outboxes(request: web.Request) -> web.Response:
 
 @routes.post("/admin/outbox-retry")
 async def post_outbox_retry(request: web.Request) -> web.Response:
-    """Retry everything in an outbox now."""
+    """Retry at once the delivery of all records in the outbox that the admin's order names."""
     order = await read_admin_order(request, "outbox-retry")
     outbox = _require_outbox(request, order.to or "")
     request.app[NODE_APP_KEY].outbound_rules.reset_breakers(outbox.name)
@@ -54,7 +54,9 @@ async def post_outbox_retry(request: web.Request) -> web.Response:
 
 @routes.post("/admin/outbox-pass-over")
 async def post_outbox_pass_over(request: web.Request) -> web.Response:
-    """Skip a record that the sink refuses, and continue with the next."""
+    """Skip the record that the admin's order names and that the outbox's sink refuses, so that delivery continues
+    with the next record.
+    """
     order = await read_admin_order(request, "outbox-pass-over")
     name, _, place = (order.to or "").partition("/")
     project, _, seq = place.rpartition("/")

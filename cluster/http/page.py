@@ -27,9 +27,10 @@ STATIC_FILES = {
 INDEX_HTML = STATIC_FOLDER.joinpath("index.html").read_bytes()
 _MANUAL_SEARCH_DIRS = (Path(__file__).parent / "manual", *Path(__file__).parents)
 _MANUAL_DIRS = [place for place in _MANUAL_SEARCH_DIRS if (place / "llms.txt").exists()][:1]
-"""The manual is in the package, or at the top of the repository if the source tree itself runs.
+"""Holds the folder of the manual, which is in the package, or at the top of the repository if SWOOSH runs from its
+source tree.
 
-Nodes also run without a manual.
+The list is empty if there is no manual, and a node still runs in that case.
 """
 MANUAL_FILES = {
     f"/{path.relative_to(manual).as_posix()}": path.read_bytes()
@@ -40,7 +41,7 @@ PAGE_PATHS = frozenset({"/", *STATIC_FILES, *MANUAL_FILES})
 
 
 @routes.get("/")
-async def get_index(request: web.Request) -> web.Response:
+async def get_index_page(request: web.Request) -> web.Response:
     """Respond with the web page. A client that does not accept HTML gets a 404."""
     if MEDIA_TYPES["html"] not in request.headers.get("Accept", ""):
         return responses.build_refusal_response(Code.NOT_FOUND, "nothing is served at /")

@@ -1,9 +1,12 @@
-"""Handles unknown query parameters. Without this check, a misspelled `project` would return the data of `default`.
+"""Refuses or warns about unknown query parameters.
 
-SWOOSH's own routes refuse a parameter that no route has. Other unknown parameters are ignored and named in the header
-`Warning`: those that another route has, those of routes without parameters, and those of probes and WHOOSH's routes,
-whose callers may add their own. Names that begin with an underscore are ignored silently, since clients add them to
-bypass caches. A POST with `dry_run` to a route without dry runs is always refused, so it is not carried out by mistake.
+Without this check, a request that misspells `project` would get the data of the project `default`.
+
+SWOOSH's own routes refuse a parameter that no route has. An unknown parameter is instead ignored, and named in the
+header `Warning`, in these cases: another route has the parameter, the requested route has no parameters, or the route
+is a probe or one of WHOOSH's, whose callers may add their own parameters. Names that begin with an underscore are
+ignored silently, since clients add them to bypass caches. A POST with `dry_run` to a route without dry runs is always
+refused, so that it is not carried out by mistake.
 """
 
 from __future__ import annotations

@@ -19,14 +19,14 @@ from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, ListenerLimits, r
 from cluster.network.peer_calls import PeerCall
 from cluster.network.peer_port import identify_peer
 from cluster.node import forwarder
-from cluster.node.catch_up import FETCH, FetchedEntries
+from cluster.node.catch_up import FETCH_ENTRIES_CALL, FetchedEntries
 from cluster.node.forwarder import ForwardedItems, TallyRequest
-from cluster.node.greetings import GREET, Greeting
+from cluster.node.greetings import GREETING_CALL, Greeting
 from cluster.node.node import Node
-from cluster.node.peer_checks import CHECK, PeerCheckRequest, PeerCheckResponse
+from cluster.node.peer_checks import PEER_CHECK_CALL, PeerCheckRequest, PeerCheckResponse
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.raft import install
-from cluster.raft.install import Piece
+from cluster.raft.install import SnapshotChunkRequest
 from cluster.storage.snapshot_install import SnapshotOffer
 from swoosh.entry import unpack_items
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError, Malformed
@@ -36,9 +36,9 @@ from swoosh.snapshot import SnapshotManifest
 PeerCallHandler = Callable[[web.Request, str, Any], Awaitable[object]]
 
 LAST_LOG_INDEX_CALL = PeerCall[str, int]("/peer/log", None, Decoder(int))
-"""Returns the index of the last entry in a member's log.
+"""This peer call returns the index of the last entry in a member's log.
 
-`swoosh init` asks for it before it creates a member's first store.
+`swoosh init` makes the call before it creates a member's first store.
 """
 
 
@@ -66,16 +66,19 @@ async def handle_vote_tally(request: web.Request, peer: str, ballot: TallyReques
 
 async def serve_newest_manifest(request: web.Request, peer: str, question: None) -> SnapshotManifest | None:
     """Return the manifest of this node's newest snapshot."""
-    return request.app[NODE_APP_KEY].donor.newest_manifest()
+    return request.app[NODE_APP_KEY].donor.find_newest_manifest()
 
 
 async def serve_snapshot_offer(request: web.Request, peer: str, index: int) -> SnapshotOffer | None:
-    """Lend a snapshot to a member."""
+    """Offer a snapshot of this node to the member ``peer``, which wants to install it.
+
+    Return None if no snapshot is offered.
+    """
     return await request.app[NODE_APP_KEY].donor.offer(peer, index)
 
 
-async def serve_snapshot_chunk(request: web.Request, peer: str, wanted: Piece) -> bytes | None:
-    """Read a chunk of a file of the lent snapshot."""
+async def serve_snapshot_chunk(request: web.Request, peer: str, wanted: SnapshotChunkRequest) -> bytes | None:
+    """Read a chunk of one file of the snapshot that this node has offered to the member ``peer``."""
     index, name, offset, size = wanted
     return await request.app[NODE_APP_KEY].donor.read(peer, index, name, max(0, offset), max(0, size))
 
@@ -91,8 +94,8 @@ async def handle_greeting(request: web.Request, peer: str, greeting: Greeting) -
 
 
 async def handle_peer_check(request: web.Request, peer: str, question: PeerCheckRequest) -> PeerCheckResponse:
-    """Show that this node can be reached, and compare settings."""
-    return request.app[NODE_APP_KEY].peer_checks.on_check(peer, question)
+    """Answer a member's check that this node can be reached, and compare the settings of the two nodes."""
+    return request.app[NODE_APP_KEY].peer_checks.on_peer_check(peer, question)
 
 
 async def serve_applied_entries(request: web.Request, peer: str, applied: int) -> FetchedEntries:
@@ -101,29 +104,30 @@ async def serve_applied_entries(request: web.Request, peer: str, applied: int) -
 
 
 PEER_CALL_HANDLERS: tuple[tuple[PeerCall[Any, Any], PeerCallHandler], ...] = (
-    (forwarder.SUBMIT, handle_forwarded_proposals),
-    (forwarder.VOTES, handle_vote_tally),
-    (install.NEWEST, serve_newest_manifest),
-    (install.OFFER, serve_snapshot_offer),
-    (install.PIECE, serve_snapshot_chunk),
+    (forwarder.SUBMIT_CALL, handle_forwarded_proposals),
+    (forwarder.TALLY_VOTES_CALL, handle_vote_tally),
+    (install.NEWEST_SNAPSHOT_CALL, serve_newest_manifest),
+    (install.SNAPSHOT_OFFER_CALL, serve_snapshot_offer),
+    (install.SNAPSHOT_CHUNK_CALL, serve_snapshot_chunk),
     (LAST_LOG_INDEX_CALL, serve_last_log_index),
-    (GREET, handle_greeting),
-    (FETCH, serve_applied_entries),
-    (CHECK, handle_peer_check),
+    (GREETING_CALL, handle_greeting),
+    (FETCH_ENTRIES_CALL, serve_applied_entries),
+    (PEER_CHECK_CALL, handle_peer_check),
     (members.MEMBER_REPORT_CALL, members.serve_own_report),
     (records.REJECTIONS_CALL, records.serve_local_rejections),
 )
+"""Pairs each call that members make on the peer port with its handler."""
 
 
-def build_peer_app(node: Node, member_reports: members.MemberReports | None = None) -> web.Application:
+def build_peer_app(node: Node, member_reports: members.MemberReportCollector | None = None) -> web.Application:
     """Build the application that serves other members. It is served on the peer port only."""
     app = web.Application()
     app[NODE_APP_KEY], app[LIMITS_APP_KEY], app[members.MEMBER_REPORTS] = (
         node,
         ListenerLimits(),
-        member_reports or members.MemberReports(node),
+        member_reports or members.MemberReportCollector(node),
     )
-    app.on_response_prepare.append(_close_when_stopping)
+    app.on_response_prepare.append(_close_connection_if_stopping)
     for call, handler in (*PEER_CALL_HANDLERS, *(each for plugin in node.plugins for each in plugin.peer_calls)):
         app.router.add_route("POST" if call.question else "GET", call.path, partial(_dispatch_peer_call, call, handler))
     return app
@@ -147,18 +151,23 @@ async def _dispatch_peer_call(call: PeerCall[Any, Any], handler: PeerCallHandler
 
 
 def _is_peer_call_allowed(node: Node, peer: str, call: PeerCall[Any, Any]) -> bool:
-    """Return whether the peer may make this call.
+    """Return whether the node ``peer`` may make ``call``.
 
-    A removed node still has a certificate, and perhaps an open connection, but may only learn of its removal.
+    A node that was removed from the cluster still has a certificate, and perhaps an open connection, but may only make
+    the calls through which it learns of its removal.
     """
-    return call is GREET or call is FETCH or peer not in (node.machine.registry.cluster.members.retired or {})
+    return (
+        call is GREETING_CALL
+        or call is FETCH_ENTRIES_CALL
+        or peer not in (node.machine.registry.cluster.members.retired or {})
+    )
 
 
-async def _close_when_stopping(request: web.Request, response: web.StreamResponse) -> None:
-    """Close each connection after its response while this node is stopping.
+async def _close_connection_if_stopping(request: web.Request, response: web.StreamResponse) -> None:
+    """Close the connection after ``response`` if this node is stopping.
 
-    If an idle connection were closed instead, a new message might be on its way, and its sender could not tell whether
-    it arrived.
+    If the connection were closed later, while it is idle, a new message might be on its way, and the sender could not
+    tell whether that message arrived.
     """
     if request.app[NODE_APP_KEY].health.stopping:
         response.force_close()

@@ -1,8 +1,9 @@
-"""Refuses to create a project that the proxy in front of several clusters assigns to another one.
+"""Refuses to create a project that the proxy in front of several clusters assigns to a different cluster.
 
-The proxy (deploy/haproxy/clusters.cfg) routes by path, but only a node can tell which project a body creates. So the
-proxy sends its map in a header, such as `X-Swoosh-Projects: +/ -/acme-`. The longest prefix of `/PROJECT/` decides: `+`
-means this cluster, and `-` or no match another. The header can only forbid, so its sender need not be trusted.
+The proxy (deploy/haproxy/clusters.cfg) routes by path, but only a node can tell which project a request's body creates.
+So the proxy sends its map of projects in a header, such as `X-Swoosh-Projects: +/ -/acme-`. The longest rule that is a
+prefix of `/PROJECT/` decides: `+` means this cluster, and `-` or no match means a different cluster. The header can
+only forbid a creation, so its sender need not be trusted.
 """
 
 from __future__ import annotations

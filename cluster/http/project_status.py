@@ -9,8 +9,11 @@ from swoosh.project_status import compute_project_status
 from swoosh.state import ProjectRegions, Regions
 
 
-def build_status_fields(node: Node, project_id: str, regions: Regions) -> dict[str, Any]:
-    """Return the fields ``condition`` and ``waiting_for``, by this node's clock. ``@cluster`` has neither."""
+def build_project_status_fields(node: Node, project_id: str, regions: Regions) -> dict[str, Any]:
+    """Return a project's response fields ``condition`` and ``waiting_for``, computed with this node's clock.
+
+    Return no fields for ``@cluster``, which has no such status.
+    """
     if not isinstance(regions, ProjectRegions):
         return {}
     status = compute_project_status(

@@ -1,14 +1,14 @@
 """Enforces this node's rate limits with token buckets per address, signer and project, and per caller of WHOOSH's
 routes.
 
-An address is charged before its request is evaluated, because that is the expensive part. A signer is charged only
-after its signature was verified, a caller after its token was, and a project only for proposals that are allowed there.
-Otherwise anyone could use up another's share by giving its name. A request refused here learns nothing about its
-proposal and leaves no trace. Each node counts only the requests that it receives itself. A forwarded proposal was
-charged by the node that received it.
+An address is charged before its request is evaluated, because the evaluation is the expensive part. A signer is charged
+only after its signature was verified, a caller only after its token was verified, and a project only for proposals that
+are allowed in it. Otherwise anyone could use up somebody else's share by giving their name. A request that a rate limit
+refuses learns nothing about its proposal and leaves no trace. Each node counts only the requests that it receives
+itself. A forwarded proposal was charged by the node that received it.
 
-The address is that of the connection. Only a trusted proxy may name another address in a header. Otherwise a client
-could use up another's share, or get a fresh share with each invented address.
+A request's address is the address of its connection. Only a trusted proxy may name another address in a header.
+Otherwise a client could use up another client's share, or get a fresh share with each invented address.
 """
 
 from __future__ import annotations
@@ -37,9 +37,11 @@ UNDELAYED_REFUSALS_PER_SECOND = 50
 
 
 class TokenBuckets:
-    """Keeps one token bucket per key. Each holds `rate` tokens and refills in one period. A rate of 0 means unlimited.
+    """Keeps one token bucket per key, for rate limiting.
 
-    A bucket is stored as the time at which it will be full again, so a full one need not be stored. Beyond
+    Each bucket holds `rate` tokens and refills completely in `period` seconds. A rate of 0 means unlimited.
+
+    A bucket is stored as the time at which it will be full again, so a full bucket need not be stored. Beyond
     `BUCKETS_MAX` keys, the least recently used bucket is dropped, so invented keys cannot fill the memory.
     """
 
@@ -54,12 +56,13 @@ class TokenBuckets:
     def __len__(self) -> int:
         return len(self._full_at)
 
-    def take_tokens(self, key: str, count: int) -> float:
-        """Take `count` tokens and return 0.0. If there are too few, take none and return the seconds until there are
-        enough.
+    def take_tokens_or_get_wait_seconds(self, key: str, count: int) -> float:
+        """Take `count` tokens from the bucket of `key`, and return 0.0.
 
-        A full bucket also grants more tokens than it holds and owes the rest: a batch larger than the rate passes, and
-        the requests after it wait.
+        If the bucket has too few tokens, take none and return the seconds until it has enough.
+
+        A full bucket grants even more tokens than it holds, and owes the rest. So a batch that is larger than the rate
+        passes, and the requests after the batch wait.
         """
         if not self.rate:
             return 0.0
@@ -73,23 +76,29 @@ class TokenBuckets:
             del self._full_at[next(iter(self._full_at))]
         return wait if refused else 0.0
 
-    def charge_tokens(self, who: str, count: int) -> Unavailable | None:
-        """Take `count` tokens. If there are too few, return a refusal which says that nothing reached the log."""
-        wait = ceil(self.take_tokens(who, count))
+    def take_tokens_or_refuse(self, who: str, count: int) -> Unavailable | None:
+        """Take `count` tokens from the bucket of `who`, and return None.
+
+        If the bucket has too few tokens, return a rate-limit refusal, which says that nothing reached the log.
+        """
+        wait = ceil(self.take_tokens_or_get_wait_seconds(who, count))
         if not wait:
             return None
         reason = f"{who[:120]} may send {self.rate} {self._share} to this node; try again in {wait} s"
         return Unavailable(Code.RATE_LIMITED, admitted=False, reason=reason, retry_after_s=wait)
 
     def refund_tokens(self, key: str, count: int) -> None:
-        """Return tokens that were not used."""
+        """Put `count` unused tokens back into the bucket of `key`."""
         if key in self._full_at:
             self._full_at[key] -= count * self._period / self.rate
 
 
 class RefusalDelay:
-    """Delays refusals for overload and rate. A flooding client repeats each request as soon as it is refused, and
-    reading those repeats takes time from other callers. The delay slows it down even if it ignores `Retry-After`."""
+    """Computes how long to delay refusals that are due to overload or a rate limit.
+
+    A flooding client repeats each request as soon as it is refused, and reading those repeats takes time from other
+    callers. The delay slows such a client down even if it ignores `Retry-After`.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -97,11 +106,12 @@ class RefusalDelay:
         """When the newest refusal for rate is sent, or would have been."""
 
     def compute_delay_seconds(self, answers: Sequence[Answer], due: float) -> float:
-        """Return the seconds by which to delay the response to one request, at most until ``due``.
+        """Return the seconds by which to delay the response with the outcomes ``answers``.
 
-        Return 0 unless all its outcomes are refusals for load or rate.
+        The delay ends by the deadline ``due`` at the latest.
 
-        Refusals for rate are sent at once, until there are more than `UNDELAYED_REFUSALS_PER_SECOND`.
+        Return 0 unless all outcomes are refusals due to overload or a rate limit. Refusals due to a rate limit are
+        delayed only when there are more of them than `UNDELAYED_REFUSALS_PER_SECOND`.
         """
         codes = {answer.code if isinstance(answer, Unavailable) else None for answer in answers}
         if not codes or not codes <= {Code.OVERLOADED, Code.RATE_LIMITED}:
@@ -125,13 +135,16 @@ class RateLimits:
     refusal_delay: RefusalDelay
 
     def charge_signer_and_projects(self, signer: str, count: int, projects: Sequence[str]) -> Unavailable | None:
-        """Charge a signer for `count` proposals, and each of `projects` for one. If any has too few tokens, charge none
-        of them, and return the refusal."""
+        """Charge the rate limit of `signer` for `count` proposals, and that of each entry of `projects` for one
+        proposal. Return None on success.
+
+        If any of these buckets has too few tokens, charge none of them, and return the refusal.
+        """
         bills = [(self.signer, signer, count)]
         if self.project.rate:
             bills += [(self.project, f"project {name}", each) for name, each in Counter(projects).items()]
         for number, (buckets, who, tokens) in enumerate(bills):
-            if refusal := buckets.charge_tokens(who, tokens):
+            if refusal := buckets.take_tokens_or_refuse(who, tokens):
                 for paid, payer, taken in bills[:number]:
                     paid.refund_tokens(payer, taken)
                 return refusal
@@ -142,34 +155,34 @@ RATE_LIMITS = web.AppKey("rate_limits", RateLimits)
 
 
 def charge_client_address(request: web.Request, count: int) -> None:
-    """Charge the client's address for `count` proposals.
+    """Charge the rate limit of the client's IP address for `count` proposals.
 
-    Raises:
-        EarlyResponse: The address has sent too many.
+    Raise ``EarlyResponse`` if that address has sent too many proposals.
     """
     _charge_or_refuse(request.app[RATE_LIMITS].address, derive_rate_limit_key(get_client_address(request)), count)
 
 
-def charge_caller(request: web.Request, name: str) -> None:
-    """Charge a request on one of WHOOSH's routes to its address.
+def charge_whoosh_caller(request: web.Request, name: str) -> None:
+    """Charge a request on one of WHOOSH's routes to the rate limit of the client's IP address.
 
-    If the caller has authenticated as `name`, charge that name at that address, since a whole fleet may share a token.
-
-    Raises:
-        EarlyResponse: Too many requests came from there.
+    If the caller has authenticated as `name`, charge the pair of name and address, since a whole fleet of agents may
+    share one token. Raise ``EarlyResponse`` if the caller has sent too many requests.
     """
     address = derive_rate_limit_key(get_client_address(request))
     _charge_or_refuse(request.app[RATE_LIMITS].caller, f"caller {name} at {address}" if name else address, 1)
 
 
-async def delay_refusals(request: web.Request, answers: Sequence[Answer]) -> None:
-    """Delay the response if all its outcomes are refusals for overload or rate. `RefusalDelay` explains why."""
+async def delay_overload_refusals(request: web.Request, answers: Sequence[Answer]) -> None:
+    """Delay the response if all of ``answers`` are refusals due to overload or a rate limit.
+
+    The delay slows down a client that repeats each refused request at once.
+    """
     if seconds := request.app[RATE_LIMITS].refusal_delay.compute_delay_seconds(answers, get_request_deadline(request)):
         await request.app[NODE_APP_KEY].clock.sleep(seconds)
 
 
 def _charge_or_refuse(buckets: TokenBuckets, who: str, count: int) -> None:
-    refusal = buckets.charge_tokens(who, count)
+    refusal = buckets.take_tokens_or_refuse(who, count)
     if refusal is not None:
         raise EarlyResponse(refusal)
 
@@ -178,9 +191,9 @@ def _charge_or_refuse(buckets: TokenBuckets, who: str, count: int) -> None:
 
 
 def get_client_address(request: web.Request) -> str:
-    """Return the client's IP address as text, or an empty string if the connection has none.
+    """Return the client's IP address as text, or an empty string if the connection has no address.
 
-    Each proxy appends the address that it forwards for to `X-Forwarded-For`, or to `Forwarded` (RFC 7239). So the list
+    Each proxy appends the address of its own client to `X-Forwarded-For`, or to `Forwarded` (RFC 7239). So that header
     is read from the right, as long as the proxy that added an entry is trusted. Entries that a client wrote itself are
     further left and are never reached.
     """

@@ -1,7 +1,7 @@
 """Limits how many reads are answered in one iteration of the event loop.
 
-One round of consensus releases hundreds of reads at once. Answered all together, they would delay a leader's
-heartbeats.
+One round of consensus releases hundreds of waiting reads at once. If they were all answered together, they would delay
+a leader's heartbeats.
 """
 
 from __future__ import annotations
@@ -23,7 +23,9 @@ class ReadThrottle:
         self._waiting: deque[asyncio.Future[None]] = deque()
 
     async def wait(self) -> None:
-        """Return at once, or in a later iteration if this one has had its share of reads."""
+        """Return at once, or wait for a later iteration of the event loop if the current iteration has already had
+        `READS_PER_ITERATION` reads.
+        """
         if self._passed >= READS_PER_ITERATION:
             self._waiting.append(released := asyncio.get_running_loop().create_future())
             await released

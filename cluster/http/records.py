@@ -1,10 +1,11 @@
 """Serves the WAL records and Decision Records of accepted transitions, and the refusals of this node.
 
 WAL records and Decision Records are sent as the exact bytes that were hashed. Refusals are kept on each node for a
-short time and belong to no hash. They show who was refused here, and why.
+short time, and no hash covers them. They show who was refused by this node, and why.
 
-A page that would begin with removed records is refused, unless the caller asks to skip them. A caller that knows
-nothing of retention would otherwise take the rest for the whole history, or request the same page for ever.
+A request for a page that would begin with records removed after the retention period is refused, unless the caller asks
+to skip those records. A caller that knows nothing of retention would otherwise take the remaining records for the whole
+history, or request the same page for ever.
 """
 
 from __future__ import annotations
@@ -53,13 +54,13 @@ _refusal_decoder = msgspec.json.Decoder(_StoredRefusalFields)
 
 
 @routes.get("/wal")
-async def get_wal(request: web.Request) -> web.Response:
+async def get_wal_records(request: web.Request) -> web.Response:
     """Respond with the WAL records of one project, starting at sequence number `from` (Brief §7)."""
     return await _serve_record_page(request, request.app[NODE_APP_KEY].store.wal)
 
 
 @routes.get("/decisions")
-async def get_decisions(request: web.Request) -> web.Response:
+async def get_decision_records(request: web.Request) -> web.Response:
     """Respond with the Decision Records of one project, starting at sequence number `from` (Brief §9)."""
     return await _serve_record_page(request, request.app[NODE_APP_KEY].store.decisions)
 
@@ -70,13 +71,13 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
     skips_removed = parse_bool_parameter(request, "skip_removed")
     await wait_for_consistency(request)
-    first = request.app[NODE_APP_KEY].store.first_seq(project)
+    first = request.app[NODE_APP_KEY].store.read_first_stored_seq(project)
     if start < first and not skips_removed:
         reason = f"records 1 to {first - 1} of {project} were removed; the oldest that is kept is {first}"
         to_do = f"Begin at from={first}, or add skip_removed=true. An archive may have the earlier records."
         return responses.build_refusal_response(Code.NOT_KEPT, reason, first_seq=first, help=to_do)
     start = max(start, first)
-    found, is_whole = _fill_page(read(project, start, limit + 1), limit)
+    found, is_whole = _take_page_of_records(read(project, start, limit + 1), limit)
     if _accepts_ndjson(request):
         response = responses.build_ndjson_response(found)
     else:
@@ -88,8 +89,12 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
     return response
 
 
-def _fill_page(records: Iterable[bytes], limit: int) -> tuple[list[bytes], bool]:
-    """Fill a page with at least one record. Also return whether all records fitted."""
+def _take_page_of_records(records: Iterable[bytes], limit: int) -> tuple[list[bytes], bool]:
+    """Return the first ``records`` that fit into one page, and whether all records fitted.
+
+    A page holds at most ``limit`` records and `PAGE_BYTES_MAX` bytes, but the first record is included whatever its
+    size.
+    """
     found: list[bytes] = []
     room = PAGE_BYTES_MAX
     for data in records:
@@ -101,7 +106,7 @@ def _fill_page(records: Iterable[bytes], limit: int) -> tuple[list[bytes], bool]
 
 
 @routes.get("/decisions/{id}")
-async def get_decision(request: web.Request) -> web.Response:
+async def get_decision_record(request: web.Request) -> web.Response:
     """Respond with one Decision Record.
 
     Its id may be `sha256-<hex>`, bare hex, or the last part of `bubble://dr/<hex>`.
@@ -123,9 +128,10 @@ async def get_decision(request: web.Request) -> web.Response:
 
 @routes.get("/rejections")
 async def get_rejections(request: web.Request) -> web.Response:
-    """Respond with this node's recent refusals, newest first, optionally filtered by `project`, `signer` or `idem_key`.
+    """Respond with this node's recent refusals, newest first, optionally filtered by the query parameters `project`,
+    `signer` or `idem_key`.
 
-    With `everywhere`, include those of the other members that respond.
+    With the parameter `everywhere`, include the refusals of the other members that respond.
     """
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
     found = await _find_local_rejections(request, limit)

@@ -60,13 +60,19 @@ METRICS_APP_KEY = web.AppKey("metrics", Metrics)
 TRACES_APP_KEY: web.AppKey[TransitionTracer | None] = web.AppKey("traces")
 LINEARIZABLE = "linearizable"
 POST_WAIT_SECONDS_MIN = 1.0
-"""A POST may wait this long even with `Prefer: wait=0`. Otherwise it would be verified only to be refused as late, and
-its caller could repeat that without a pause (docs/decisions/0039-only-a-limit-stops-a-flood.md)."""
+"""A POST may wait this many seconds for its outcome, even with `Prefer: wait=0`.
+
+Otherwise the node would verify the request only to refuse it as late, and its caller could repeat such requests without
+a pause (docs/decisions/0039-only-a-limit-stops-a-flood.md).
+"""
 READ_THROTTLE = web.AppKey("read_throttle", ReadThrottle)
 BODY_REQUEST_KEY = web.RequestKey("body", bytes)
 """Holds the request's whole body once it has been read."""
 IS_PROXIED_REQUEST_KEY = web.RequestKey("passed_on", bool)
-"""This is set if another system answers the request. That system's headers stay as they are."""
+"""A request has this key set if it is passed on to another system, which answers it.
+
+The headers of that system's response stay as they are.
+"""
 
 
 @dataclass(slots=True)
@@ -101,7 +107,11 @@ CONTEXT_REQUEST_KEY = web.RequestKey("context", RequestContext)
 
 
 def get_request_context(request: web.Request) -> RequestContext:
-    """Return the context of a request. The first call sets its deadline, which `Prefer: wait=SECONDS` can shorten."""
+    """Return the context that the checks and the handler of a request share.
+
+    The first call creates the context and sets the request's deadline, which the header `Prefer: wait=SECONDS` can
+    shorten.
+    """
     try:
         return request[CONTEXT_REQUEST_KEY]
     except KeyError:
@@ -116,9 +126,9 @@ def get_request_context(request: web.Request) -> RequestContext:
 
 @lru_cache(maxsize=32)
 def _parse_prefer_header(header: str) -> tuple[Mapping[str, str], float]:
-    """Parse a `Prefer` header into {name: value} and the seconds of its `wait`.
+    """Parse a `Prefer` header. Return its preferences by name, and the seconds of its `wait` preference.
 
-    The wait is infinite if the header has no valid one.
+    The seconds are infinite if the header has no valid `wait`.
     """
     pairs = (part.partition(";")[0].partition("=") for part in header.split(","))
     preferences = {name.strip().lower(): value.strip().strip('"') for name, _, value in pairs if name.strip()}
@@ -144,13 +154,12 @@ async def read_body(request: web.Request, largest: int, *media: str) -> bytes:
 
 
 def check_media_type(request: web.Request, *media: str) -> None:
-    """Check that the body has one of the media types, is not compressed, and is in UTF-8.
+    """Check that the request's body has one of the types in ``media``, is not compressed, and is in UTF-8.
 
-    Simple clients, such as those of WHOOSH, may name no type. Web pages must name one, because browsers ask the server
-    before a page sends JSON.
+    Raise ``Malformed`` with the code UNSUPPORTED_MEDIA otherwise.
 
-    Raises:
-        Malformed: The check has failed, with the code UNSUPPORTED_MEDIA.
+    Simple clients, such as those of WHOOSH, may omit the media type. A request from a web page must name the type,
+    because a browser asks the server's permission before a page sends JSON.
     """
     sent = request.headers.get("Content-Type", "none")
     needs_parsing = sent not in media and ("Content-Type" in request.headers or "Origin" in request.headers)
@@ -286,8 +295,11 @@ async def wait_for_consistency(request: web.Request) -> None:
     least = parse_int_parameter(request, "min_index", 0)
     staleness = parse_int_parameter(request, "max_staleness", 5)
     missing = await node.reader.read(consistency, get_request_deadline(request), min_index=least)
-    if missing is None and consistency == "local" and node.health.staleness_s() > staleness:
-        reason = f"last in touch with a leader {node.health.staleness_s():.1f} s ago; max_staleness is {staleness} s"
+    if missing is None and consistency == "local" and node.health.compute_staleness_seconds() > staleness:
+        reason = (
+            f"last in touch with a leader {node.health.compute_staleness_seconds():.1f} s ago; "
+            f"max_staleness is {staleness} s"
+        )
         missing = build_not_admitted(Code.STALE_READ, reason)
     if missing is not None:
         raise EarlyResponse(missing)
@@ -314,7 +326,10 @@ def require_existing_project(project: state.Project | None, name: str) -> state.
 
 
 def get_committed_project(node: Node, project_id: str) -> state.Project | None:
-    """Return the project's committed state. Return None if it does not exist or this node has not caught up."""
+    """Return the project's committed state.
+
+    Return None if the project does not exist or this node has not caught up with the log.
+    """
     return node.machine.project(project_id) if node.health.caught_up else None
 
 
@@ -324,7 +339,9 @@ def build_read_provenance(request: web.Request) -> dict[str, Any]:
 
 
 def build_node_provenance(node: Node, consistency: str) -> dict[str, Any]:
-    """Build the same fields as ``build_read_provenance``, from a node instead of a request."""
+    """Build the response fields that name ``node``, its leader, the log index that it has applied, and the
+    ``consistency`` of a read.
+    """
     return {
         "index": node.machine.position.index,
         "node": node.config.node_id,

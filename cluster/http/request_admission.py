@@ -1,10 +1,11 @@
 """Admits requests in time slices, so that a flood from one caller delays neither other callers nor consensus.
 
-A request takes some tenths of a millisecond of processor time before it first waits. Hundreds that arrive together
-would block the event loop for a long time. So requests are started for a few milliseconds in each iteration of the
-loop. The rest is queued, and started in an order that is fair between callers (cluster/proposals/ranks.py).
+A request takes some tenths of a millisecond of processor time before it first waits. Hundreds of requests that arrive
+together would block the event loop for a long time. So requests are started for only a few milliseconds in each
+iteration of the loop. The remaining requests are queued, and started in an order that is fair between callers
+(cluster/proposals/ranks.py).
 
-This decides only when a request starts. Whether a proposal may enter the log is decided by
+This module decides only when a request starts. Whether a proposal may enter the log is decided by
 cluster/proposals/admission.py.
 """
 
@@ -24,9 +25,9 @@ _SIGNER_PATTERN = re.compile(rb'"signer": ?"([\x21\x23-\x5b\x5d-\x7e]{1,%d})"' %
 
 
 def extract_claimed_caller(request: bytes, address: str) -> str:
-    """Return the signer that an unparsed request names, or else its address.
+    """Return the signer that the unparsed ``request`` names, or else the client's ``address``.
 
-    The name is not verified, so it may only decide how long the request waits.
+    The signer's name is not verified, so it may be used only to decide how long the request waits.
     """
     signer = _SIGNER_PATTERN.search(request)
     return address if signer is None else signer[1].decode()
@@ -47,7 +48,9 @@ class RequestAdmission:
         """When the current time slice ends; None if there is none."""
 
     def start_or_enqueue(self, address: str, request: bytes, start: Callable[[], None]) -> None:
-        """Call ``start`` now, or in a later time slice if this one is used up."""
+        """Call ``start`` to start a request now, or queue the call for a later time slice if the current slice is
+        used up.
+        """
         if self._slice_ends is None:
             self._begin_time_slice()
         elif self._waiting or self._clock.monotonic() >= self._slice_ends:

@@ -1,8 +1,8 @@
 """Maps outcomes to an HTTP status, body and headers. No other module chooses a status.
 
-Every body has the texts and fields of v1.0.0 (`success`, `error`, `state_hash`, `quarantined`, `guards_v1`) and those
-of the brief (reason and failing guard). A 4xx is final for that attempt. A 503 says whether the proposal may have been
-admitted. A 500 means a bug.
+Every body has the texts and fields of release v1.0.0 (`success`, `error`, `state_hash`, `quarantined`, `guards_v1`) and
+the fields of the design brief (reason and failing guard). A 4xx status is final for the attempt that got it. A 503
+response says whether the proposal may have been admitted. A 500 status means a bug.
 """
 
 from __future__ import annotations
@@ -34,16 +34,16 @@ from swoosh.outcome import (
 JSON_MEDIA_TYPE = "application/json"
 NDJSON_MEDIA_TYPE = "application/x-ndjson"
 INDEX_HEADER = "X-Swoosh-Index"
-"""For an accepted proposal, this header holds the index in the body.
+"""For an accepted proposal, this response header holds the proposal's log index, as the body does.
 
-For all other responses, it holds the newest index that this node has applied.
+For all other responses, it holds the newest log index that this node has applied.
 """
 FIRST_SEQ_HEADER = "X-Swoosh-First-Seq"
-"""This header holds the sequence number of a project's oldest record that is kept."""
+"""This response header holds the sequence number of a project's oldest record that has not been removed."""
 STATE_HASH_HEADER = "X-Swoosh-State-Hash"
-"""This header holds the project's hash as the body gives it.
+"""This response header holds the project's state hash, with the same value as the body.
 
-If the body has none, it holds the current hash on this node.
+If the body has no state hash, the header holds the project's current state hash on this node.
 """
 READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 
@@ -52,8 +52,9 @@ RoutingError = web.HTTPException
 
 
 class EarlyResponse(Exception):
-    """Ends a request with a response before its handler is done. Any code that reads or checks a request may raise
-    it.
+    """Ends a request with a response before the request's handler is done.
+
+    Any code that reads or checks a request may raise this exception.
     """
 
     def __init__(self, answer: Answer | web.Response) -> None:
@@ -79,9 +80,10 @@ _SPECIFIC_STATUS_AND_PHRASE = {
     Code.INTERNAL: (HTTPStatus.INTERNAL_SERVER_ERROR, "internal error"),
     Code.NOT_IMPLEMENTED: (HTTPStatus.NOT_IMPLEMENTED, "not implemented"),
 }
-"""Lists the codes with their own status or `error` text.
+"""Maps refusal codes to their own HTTP status and the phrase that begins the field `error`, where these differ from the
+defaults.
 
-Where v1.0.0 had such an error, the text begins in the same way.
+Where release v1.0.0 had the same error, the phrase begins as it did in that release.
 """
 _PRECONDITION_CODES = frozenset(
     {
@@ -110,8 +112,8 @@ _WHOOSH_STATUS_BY_CODE = {
         HTTPStatus.CONFLICT,
     ),
 }
-"""These refusals have status 400 on SWOOSH's routes, but another status on WHOOSH's, because the obstacle may be
-gone later.
+"""These refusal codes have status 400 on SWOOSH's routes, but the status listed here on WHOOSH's routes, because
+the cause of the refusal may be gone later.
 """
 
 _PRESSURE_SCALED_CODES = CLUSTER_CONDITION_CODES | {Code.RATE_LIMITED}
@@ -131,9 +133,10 @@ _V1_GUARD_BY_GATE_CODE = {Code.NOT_LICENSED: "LicenseOK", Code.QUARANTINED: "Pol
 
 
 def compute_v1_guard_flags(outcomes: tuple[GuardOutcome, ...], code: Code | None = None) -> dict[str, bool]:
-    """Compute the five guard booleans of v1.0.0.
+    """Compute the five guard flags that responses have had since release v1.0.0, by name.
 
-    Each is false if a guard of its family refused, or its gate was closed.
+    Each flag stands for a family of guards. A flag is false if a guard of its family has refused, or if the refusal
+    ``code`` comes from the corresponding gate.
     """
     failed = {outcome.name for outcome in outcomes if not outcome.ok}
     closed = None if code is None else _V1_GUARD_BY_GATE_CODE.get(code)
@@ -215,9 +218,11 @@ def build_outcome_response(answer: Answer) -> web.Response:
 
 
 def build_async_accepted_response(answer: Accepted) -> web.Response:
-    """Build the response to `respond-async` (RFC 7240), which has the usual body and status 202.
+    """Build the response for an accepted proposal whose request has `Prefer: respond-async` (RFC 7240).
 
-    Like the 200, it is sent only after the commit.
+    The response has the usual body and status 202.
+
+    Like the usual 200 response, it is sent only after the proposal is committed.
     """
     further = {"Location": build_result_path(answer.idem_key, answer.project), "Preference-Applied": "respond-async"}
     return _build_json_response(
@@ -226,11 +231,10 @@ def build_async_accepted_response(answer: Accepted) -> web.Response:
 
 
 def build_whoosh_response(answer: Answer, says: Mapping[str, Any], *, created: bool) -> web.Response:
-    """Build the response for a route of WHOOSH, whose callers expect 201, 404 and 409.
+    """Build the response for a route of WHOOSH, whose callers expect the statuses 201, 404 and 409.
 
-    `says` holds the fields that they read.
-
-    If something cannot be created because it exists, the status is 409.
+    `says` holds the extra fields that these callers read from a successful response. `created` is true if the request
+    creates something. The status is then 201 on success, and 409 if the object already exists.
     """
     status, body = build_status_and_body(answer)
     if isinstance(answer, Accepted):
@@ -248,7 +252,10 @@ def build_whoosh_response(answer: Answer, says: Mapping[str, Any], *, created: b
 
 
 def build_batch_response(answers: list[Answer], *, lines: bool) -> web.Response:
-    """Build the response with a batch's outcomes in order. Each has the `status` that it would have had alone."""
+    """Build the response that lists a batch's outcomes in order, as NDJSON if ``lines`` is true.
+
+    Each outcome has the field `status` with the HTTP status that it would have had as a single request.
+    """
     documents = [{"status": status, **body} for status, body in map(build_status_and_body, answers)]
     return (
         build_ndjson_response(map(msgspec.json.encode, documents))
@@ -263,7 +270,7 @@ def build_ok_response(body: Mapping[str, Any], headers: Mapping[str, str] | None
 
 
 def build_ignored_response(reason: str) -> web.Response:
-    """Build a success response for an event that needs no action."""
+    """Build a success response which says that a received event needs no action, and gives the ``reason``."""
     return build_ok_response({"success": True, "ignored": True, "reason": reason})
 
 
@@ -303,14 +310,18 @@ REFUSAL_CODE_KEY = web.ResponseKey("code", str)
 
 
 IS_AUTHORITATIVE_404_KEY = web.ResponseKey("is_ours", bool)
-"""This is set if a 404 concerns a part of something that SWOOSH stores, such as a role of its council.
+"""A response has this key set if it is a 404 about a missing part of something that SWOOSH stores, such as a role of a
+stored council.
 
-Such a request must not be forwarded to WHOOSH, or both systems would decide about the same thing.
+The request must then not be forwarded to WHOOSH, or both systems would decide about the same thing.
 """
 
 
 def build_authoritative_404(reason: str, **extra: Any) -> web.Response:
-    """Build a 404 response about a missing part of something that SWOOSH stores."""
+    """Build a 404 response about a missing part of something that SWOOSH stores, such as a role of a stored council.
+
+    Mark the response so that the request is not forwarded to WHOOSH.
+    """
     response = build_refusal_response(Code.NOT_FOUND, reason, **extra)
     response[IS_AUTHORITATIVE_404_KEY] = True
     return response
@@ -352,13 +363,15 @@ HANDLER_FAILED_MESSAGE = "the node failed while it handled the request; its log 
 
 def build_internal_error_response(request: web.BaseRequest) -> web.Response:
     """Build the 500 response for a handler that failed, which is a bug. The outcome of a write is then unknown."""
-    answer = build_handler_failure(request.method)
+    answer = build_handler_failure_outcome(request.method)
     _, body = build_status_and_body(answer)
     return _build_json_response(HTTPStatus.INTERNAL_SERVER_ERROR, body, build_outcome_headers(answer))
 
 
-def build_handler_failure(method: str) -> Refused | Unavailable:
-    """Return the outcome that a caller gets when a handler has failed."""
+def build_handler_failure_outcome(method: str) -> Refused | Unavailable:
+    """Return the outcome that a caller gets when a request handler has failed: an internal error if the HTTP
+    ``method`` only reads, and otherwise an unknown outcome.
+    """
     return (
         Refused(Code.INTERNAL, (HANDLER_FAILED_MESSAGE,))
         if method in READ_METHODS
@@ -367,8 +380,9 @@ def build_handler_failure(method: str) -> Refused | Unavailable:
 
 
 def build_unknown_project_response(project: str, genesis_hash: str) -> web.Response:
-    """Build the 404 response to a read of a project that does not exist. It gives the genesis hash as the state
-    hash.
+    """Build the 404 response to a read of a project that does not exist.
+
+    The response gives ``genesis_hash``, the hash of an empty project, as the state hash.
     """
     reason = f"no project {project!r} exists; its state_hash is that of genesis"
     refused = Refused(Code.UNKNOWN_PROJECT, (reason,), project=project, head=genesis_hash)
@@ -383,12 +397,15 @@ def build_catching_up_response(missing: list[str]) -> web.Response:
 
 
 def build_not_modified_response(etag: str) -> web.Response:
-    """Build a 304 response for a reader that already has this state."""
+    """Build a 304 response for a reader that already has the state identified by ``etag``."""
     return web.Response(status=HTTPStatus.NOT_MODIFIED, headers={"ETag": etag})
 
 
 def build_probe_response(holds: bool, reason: str) -> web.Response:
-    """Build the response to a load balancer's probe, with status 200 or 503 and one line of text."""
+    """Build the response to a load balancer's probe, with ``reason`` as one line of text.
+
+    The status is 200 if ``holds`` is true, and 503 otherwise.
+    """
     if holds:
         return web.Response(status=HTTPStatus.OK, text=reason + "\n")
     return web.Response(
@@ -407,18 +424,19 @@ def build_options_response(*methods: str) -> web.Response:
 
 
 def build_preflight_response(methods: frozenset[str], headers: str) -> web.Response:
-    """Build the response that lists the methods and headers which pages of another origin may use.
+    """Build the response to a CORS preflight request, which lists the methods and headers that pages of another origin
+    may use.
 
-    Browsers may cache it for ten minutes.
+    Browsers may cache the response for ten minutes.
     """
     cors_headers = {"Access-Control-Allow-Methods": ", ".join(sorted(methods)), "Access-Control-Allow-Headers": headers}
     return web.Response(status=HTTPStatus.NO_CONTENT, headers={**cors_headers, "Access-Control-Max-Age": "600"})
 
 
 def get_allowed_methods(error: BaseException | None) -> frozenset[str]:
-    """Return the methods that a path allows, if the router refused only the method.
+    """Return the HTTP methods that a path allows, if ``error`` says that the router refused only the request's method.
 
-    Return an empty set if the path does not exist.
+    Return an empty set otherwise, for example if the path does not exist.
     """
     return frozenset(error.allowed_methods) if isinstance(error, web.HTTPMethodNotAllowed) else frozenset()
 
@@ -433,7 +451,10 @@ def build_routing_error_response(error: web.HTTPException, path: str) -> web.Res
 
 
 def build_peer_response(body: bytes) -> web.Response:
-    """Build the msgpack response to another member. For forwarded items, the body contains one outcome each."""
+    """Build the msgpack response to another member's call.
+
+    If the member has forwarded proposals, ``body`` contains one outcome for each.
+    """
     return web.Response(status=HTTPStatus.OK, body=body, content_type="application/msgpack")
 
 
@@ -468,7 +489,7 @@ def is_cacheable(response: web.StreamResponse, size: int) -> TypeGuard[web.Respo
 
 
 def copy_response(response: web.Response) -> web.Response:
-    """Copy a response for another reader."""
+    """Copy a response, so that it can be sent to another reader."""
     return web.Response(status=response.status, body=response.body, headers=response.headers)
 
 
@@ -504,18 +525,20 @@ def build_outcome_headers(answer: Answer) -> dict[str, str]:
 
 
 def scale_retry_after(response: web.StreamResponse, percent: int) -> None:
-    """Lengthen the `Retry-After` of a busy or unavailable cluster by a percentage."""
+    """Lengthen the `Retry-After` header of ``response`` by ``percent`` percent, if the response is a refusal due to
+    a rate limit or to a busy or unavailable cluster.
+    """
     if response.get(REFUSAL_CODE_KEY) in _PRESSURE_SCALED_CODES and (seconds := response.headers.get("Retry-After")):
         response.headers["Retry-After"] = str(int(seconds) + round(int(seconds) * percent / 100))
 
 
 def is_ok_status(status: int) -> bool:
-    """Return whether the status is 200, as in a member's reply that contains outcomes."""
+    """Return whether the HTTP status is 200."""
     return status == HTTPStatus.OK
 
 
 def is_not_found_status(status: int) -> bool:
-    """Return whether an outside system has responded with 404."""
+    """Return whether the HTTP status is 404."""
     return status == HTTPStatus.NOT_FOUND
 
 

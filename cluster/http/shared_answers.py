@@ -1,8 +1,8 @@
-"""Caches responses briefly, so that many open pages cost a node little more than one.
+"""Caches responses briefly, so that many open web pages cost a node little more than a single page.
 
 Each open page sends the same requests every few seconds. A reader that sends `Cache-Control: max-age=SECONDS` (RFC
-9111) gets a response that another reader got at most so long ago, and never one from before `min_index` or the current
-leadership. Other readers always get a new response.
+9111) may get a response that another reader got at most SECONDS ago. The cached response never predates the reader's
+`min_index` or the current leader. Readers without that header always get a new response.
 """
 
 from __future__ import annotations
@@ -18,10 +18,13 @@ from cluster.http import access, responses
 from cluster.http.request import NODE_APP_KEY, Handler, get_request_context, parse_int_parameter
 
 CACHE_AGE_SECONDS_MAX = 2
-"""Older responses are not reused, whatever a reader permits."""
+"""A cached response that is older than this many seconds is not reused, whatever `max-age` a reader permits."""
 CACHED_RESPONSES_MAX = 64
 CACHED_BODY_BYTES_MAX = 256 * 1024
-"""Longer responses are not cached. So all cached responses together take at most 16 MiB."""
+"""A response whose body has more than this many bytes is not cached.
+
+So all cached responses together take at most 16 MiB.
+"""
 
 _MAX_AGE_PATTERN = re.compile(r"\bmax-age=(\d{1,9})")
 

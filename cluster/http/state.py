@@ -16,7 +16,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import earlier, responses
-from cluster.http.project_status import build_status_fields
+from cluster.http.project_status import build_project_status_fields
 from cluster.http.request import (
     LINEARIZABLE,
     NODE_APP_KEY,
@@ -41,9 +41,14 @@ CONTROL_REGION_NAME = "Control"
 DEFAULT_PAGE_SIZE = 50
 PAGE_SIZE_MAX = 200
 SLICE_BYTES = 64 * 1024
-"""This many bytes are written before other requests get a turn, which takes about a millisecond."""
+"""This many bytes of a response are written before other requests get a turn. Writing them takes about a
+millisecond.
+"""
 CACHED_STATES_MAX = 256
-"""At most this many encoded states are cached. Each is shorter than a slice, so together they take at most 16 MiB."""
+"""At most this many JSON-encoded project states are cached.
+
+Each is shorter than `SLICE_BYTES`, so together they take at most 16 MiB.
+"""
 
 
 class EncodedState(NamedTuple):
@@ -54,7 +59,7 @@ class EncodedState(NamedTuple):
 
 
 ENCODED_STATE_CACHE: web.AppKey[dict[tuple[str, str], EncodedState]] = web.AppKey("encoded_states")
-"""Caches the last encoded state for each project and projection."""
+"""Caches the newest JSON-encoded state for each pair of project and `projection` parameter."""
 
 
 @routes.get("/state")
@@ -95,14 +100,18 @@ def _encode_state_prefix(node: Node, project: state.Project, index: int, consist
         "index": index,
     }
     if consistency != LINEARIZABLE:
-        head["age_ms"] = int(node.health.staleness_s() * 1000)
+        head["age_ms"] = int(node.health.compute_staleness_seconds() * 1000)
     return msgspec.json.encode(head)[:-1] + b","
 
 
 def _encode_state_body(
     app: web.Application, head: bytes, project: state.Project, names: Sequence[str]
 ) -> bytes | AsyncIterator[bytes]:
-    """Encode a state as JSON. Encoding is most of the work of a read, so cache a short result for the next reader."""
+    """Encode a project's state as JSON, following the encoded prefix ``head``.
+
+    Encoding is most of the work of a read, so a short result is cached for the next reader. A long result is returned
+    as a stream of slices.
+    """
     cache, key = app[ENCODED_STATE_CACHE], (project.id, ",".join(names))
     known = cache.get(key)
     if known is not None and known.state_hash == project.state_hash:
@@ -119,9 +128,9 @@ def _encode_state_body(
 
 
 def _list_default_regions(regions: state.Regions) -> list[str]:
-    """Return the regions to show if the query names none.
+    """Return the names of the regions that `GET /state` shows if the query names none.
 
-    They are those that the state hash covers, and the region derived from them.
+    These are the regions that the state hash covers, plus a project's `Control` region, which is derived from them.
     """
     names = state.SERVED_REGION_NAMES[type(regions)]
     shown = [names[name] for name in state.get_regions_in_use(regions)]
@@ -147,7 +156,9 @@ def _parse_projection(text: str, project: str) -> list[str]:
 
 
 def _encode_state_chunks(project: state.Project, names: Sequence[str]) -> Iterator[bytes]:
-    """Yield the JSON of a state that follows the output of `_encode_state_prefix`."""
+    """Yield, in chunks, the rest of the JSON that `_encode_state_prefix` begins: the hashes of the project's
+    regions, and the regions listed in ``names``.
+    """
     hashes = {"region_hashes": project.region_hashes, "collections": state.list_collection_paths(project)}
     yield msgspec.json.encode(hashes)[1:-1]
     opening = b',"projection":{'
@@ -198,9 +209,10 @@ def _matches_etag(if_none_match: str, state_hash: str) -> bool:
 
 @routes.get("/projects")
 async def get_projects(request: web.Request) -> web.Response:
-    """Respond with the projects after the id `after`, each with its current hash, phases and status.
+    """Respond with one page of the projects whose ids sort after the query parameter `after`, each with its current
+    hash, phases and status.
 
-    With `search`, list only those whose id contains that text.
+    With the parameter `search`, list only the projects whose id contains its value.
     """
     node = request.app[NODE_APP_KEY]
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
@@ -217,7 +229,7 @@ async def get_projects(request: web.Request) -> web.Response:
         await node.clock.sleep(0)
         project = node.machine.project(name)
         if project is not None:
-            rows.append(_build_project_row(project) | build_status_fields(node, project.id, project.regions))
+            rows.append(_build_project_row(project) | build_project_status_fields(node, project.id, project.regions))
     total = len(matching) - (search in CLUSTER)
     following = rows[-1]["project"] if len(ids) > limit else None
     return responses.build_ok_response({"projects": rows, "next": following, "total": total, **seen})

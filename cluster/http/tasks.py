@@ -32,7 +32,11 @@ PLAN_TASK_STATE_ORDER = ("CLAIMED", "OPEN", "DONE")
 
 @routes.get("/tasks")
 async def get_tasks(request: web.Request) -> web.Response:
-    """Respond with the number of tasks in each state, and with the first `limit` tasks, at most `each` of one state."""
+    """Respond with the number of a project's tasks in each state, and with its first tasks.
+
+    The query parameter `limit` bounds the number of listed tasks, and the parameter `each` bounds their number per
+    state.
+    """
     limit = parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX)
     each = parse_int_parameter(request, "each", limit, PAGE_SIZE_MAX)
     project = await read_board_project(request)
@@ -92,9 +96,9 @@ async def _group_tasks_by_state(plan: MerkleMap[state.Task], clock: Clock) -> di
 
 
 def _build_board_task_row(name: str, board: state.Tasks) -> dict[str, Any]:
-    """Build the row of a task, without its text.
+    """Build the `GET /tasks` row of the board's task ``name``, without the task's text.
 
-    Add the tasks that it waits for and, if it is merged, whether it was checked.
+    Add the dependencies that the task waits for and, if the task is merged, the status of its check.
     """
     task = board.entries[name]
     row = msgspec.to_builtins(msgspec.structs.replace(task, text=""))

@@ -1,8 +1,8 @@
 """Serves the routes for proposals: `POST /transition`, `POST /transitions` and `GET /transitions/{key}`.
 
-A handler parses the body strictly, has `checks` admit the proposals, submits them to the node, and has `responses`
-build the response. It never retries, and never responds before the cluster has decided. A 202 means the same as a 200
-and is sent no earlier.
+A handler parses the body strictly, lets the module `checks` admit the proposals, submits them to the node, and lets the
+module `responses` build the response. A handler never retries, and never responds before the cluster has decided.
+Status 202 means the same as 200 and is sent no earlier.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses
-from cluster.http.rate import charge_client_address, delay_refusals, get_client_address
+from cluster.http.rate import charge_client_address, delay_overload_refusals, get_client_address
 from cluster.http.request import (
     METRICS_APP_KEY,
     NODE_APP_KEY,
@@ -89,26 +89,32 @@ async def check_and_submit_proposals(
     request: web.Request, documents: Sequence[Any], *, in_turn: bool = False
 ) -> list[Answer]:
     """Check parsed proposals and submit them. Return the outcomes in order."""
-    admitted = await checks.check_documents(request, request.app[NODE_APP_KEY].admission.check_proposal, documents)
+    admitted = await checks.check_documents_for_admission(
+        request, request.app[NODE_APP_KEY].admission.check_proposal, documents
+    )
     return await submit_admitted_items(request, admitted, in_turn=in_turn)
 
 
 async def submit_admitted_items(
     request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
 ) -> list[Answer]:
-    """Submit the admitted items and return the outcomes in order, one per proposal or fact.
+    """Submit the items that have passed the admission checks, and return the outcomes in order, one per proposal or
+    fact.
 
-    Items that were already refused keep their place, and their refusals get the project's current state.
+    A refusal in ``admitted`` keeps its place among the outcomes, and gets the project's current state added.
     """
-    answers = await _submit_without_delay(request, admitted, in_turn=in_turn)
-    await delay_refusals(request, answers)
+    answers = await _submit_without_refusal_delay(request, admitted, in_turn=in_turn)
+    await delay_overload_refusals(request, answers)
     return answers
 
 
-async def _submit_without_delay(
+async def _submit_without_refusal_delay(
     request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
 ) -> list[Answer]:
-    """Do what ``submit_admitted_items`` does, but without delaying refusals."""
+    """Submit the items that have passed the admission checks, and return the outcomes in order.
+
+    Unlike ``submit_admitted_items``, do not delay refusals that are due to overload or a rate limit.
+    """
     node, traces, dry_run = request.app[NODE_APP_KEY], request.app[TRACES_APP_KEY], get_request_context(request).dry_run
     received = node.clock.monotonic()
     items = [item for item in admitted if not isinstance(item, Refused | Unavailable)]
@@ -147,17 +153,19 @@ def build_early_response(request: web.Request, answer: Answer) -> web.Response:
 
 
 def _finalize_refusal(request: web.Request, answer: Answer) -> Answer:
-    """Do what ``add_project_state`` does.
+    """Prepare a refusal for the caller: redact any secret that it quotes, and add the project's current state.
 
-    A request for a foreign host may come from anybody, so only redact its refusal, without adding the project's state.
+    Return any other outcome unchanged.
+
+    A request for a host name that is not allowed may come from anybody, so its refusal is only redacted.
     """
     node = request.app[NODE_APP_KEY]
     if get_request_context(request).is_foreign and isinstance(answer, Refused):
         return node.secret_check.redact_refusal(answer)
-    return add_project_state(node, answer)
+    return add_project_state_to_refusal(node, answer)
 
 
-def add_project_state(node: Node, refused: Answer) -> Answer:
+def add_project_state_to_refusal(node: Node, refused: Answer) -> Answer:
     """Add the project's current state to a refusal that was made without it, and remove any secret that the refusal
     quotes.
     """
@@ -178,7 +186,10 @@ def add_project_state(node: Node, refused: Answer) -> Answer:
 
 
 def _apply_proposal_headers(request: web.Request, document: dict[str, Any]) -> None:
-    """Take the signature from its header, and check that other headers agree with the body."""
+    """Copy the signature from its request header into the proposal ``document``.
+
+    Raise ``Malformed`` if any header contradicts the document.
+    """
     signature = request.headers.get("X-HMMM-Signature")
     if signature is not None and document.setdefault("signature", signature) != signature:
         raise Malformed("X-HMMM-Signature differs from signature in the body", Code.HEADER_MISMATCH)
@@ -216,31 +227,32 @@ async def post_transitions(request: web.Request) -> web.Response:
     async with request.app[NODE_APP_KEY].batch_limit.slot(caller, len(body), get_request_deadline(request)) as refusal:
         if refusal is not None:
             raise EarlyResponse(refusal)
-        answers = await _submit_without_delay(request, await _parse_and_check_batch(request, body, lines=lines))
-    await delay_refusals(request, answers)  # after the block, so that a delayed refusal keeps no other batch waiting
+        answers = await _submit_without_refusal_delay(request, await _parse_and_check_batch(request, body, lines=lines))
+    await delay_overload_refusals(
+        request, answers
+    )  # after the block, so that a delayed refusal keeps no other batch waiting
     return responses.build_batch_response(answers, lines=lines)
 
 
 async def _parse_and_check_batch(
     request: web.Request, body: bytes, *, lines: bool
 ) -> Sequence[Item | Refused | Unavailable]:
-    """Parse and check a batch in any of its three forms."""
+    """Parse and check a batch of proposals, which is a JSON array, NDJSON (if ``lines`` is true), or one object
+    with a single signature.
+    """
     if not lines and body.lstrip()[:1] == b"{":
         return [await _parse_signed_batch(request, body)]
     members = [line for line in body.splitlines() if line.strip()] if lines else _split_json_array(body)
-    return await checks.check_documents(
+    return await checks.check_documents_for_admission(
         request, request.app[NODE_APP_KEY].admission.check_proposal, await _parse_batch_proposals(request, members)
     )
 
 
 async def _parse_signed_batch(request: web.Request, body: bytes) -> SignedBatchItem:
-    """Parse and check a signed batch.
+    """Parse and check a batch of proposals that has a single signature.
 
-    The object around the proposals is parsed as strictly as they are, so no name may appear twice.
-
-    Raises:
-        EarlyResponse: The batch is refused as a whole.
-        Malformed: The body does not have this form.
+    The enclosing object is parsed as strictly as the proposals, so no field name may appear twice. Raise
+    ``EarlyResponse`` if the batch is refused as a whole, and ``Malformed`` if the body is not a signed batch.
     """
     try:
         proposals = bytes(_signed_batch_decoder.decode(body).proposals)
@@ -255,7 +267,9 @@ async def _parse_signed_batch(request: web.Request, body: bytes) -> SignedBatchI
     if wrong is not None:
         raise EarlyResponse(wrong)
     signed = {**document, "proposals": members}
-    [batch] = await checks.check_documents(request, request.app[NODE_APP_KEY].admission.check_batch, [signed])
+    [batch] = await checks.check_documents_for_admission(
+        request, request.app[NODE_APP_KEY].admission.check_batch, [signed]
+    )
     if not isinstance(batch, SignedBatchItem):
         raise EarlyResponse(batch)
     return batch
@@ -277,7 +291,7 @@ async def _parse_batch_proposals(request: web.Request, members: list[bytes], of:
     documents: list[Any] = []
     unpaused = 0
     for position, member in enumerate(members):
-        documents.append(_parse_or_refuse(member, f"{of}[{position}]"))
+        documents.append(_parse_proposal_or_refuse(member, f"{of}[{position}]"))
         unpaused += len(member)
         if unpaused >= PARSED_BYTES_PER_SLICE:
             unpaused = 0
@@ -285,7 +299,7 @@ async def _parse_batch_proposals(request: web.Request, members: list[bytes], of:
     return documents
 
 
-def _parse_or_refuse(member: bytes, what: str) -> Any:
+def _parse_proposal_or_refuse(member: bytes, what: str) -> Any:
     if len(member) > limits.BODY_BYTES_MAX:
         return Refused(Code.TOO_LARGE, (f"{what}: {len(member)} bytes; at most {limits.BODY_BYTES_MAX} are read",))
     try:
@@ -306,11 +320,12 @@ def _split_json_array(body: bytes) -> list[bytes]:
 
 @routes.get("/transitions")
 @routes.get(r"/transitions/{key:[\s\S]+}")
-async def get_outcome(request: web.Request) -> web.Response:
+async def get_recorded_outcome(request: web.Request) -> web.Response:
     """Respond with the outcome recorded for an idempotency key.
 
-    A 404 names the last entry that this node has applied, and is not final. It also says up to when keys have been
-    removed, because a node cannot tell a removed key from one that was never used.
+    A 404 response names the last log entry that this node has applied, and is not final. It also gives the time up to
+    which old records were removed with their keys, because a node cannot tell a removed key from a key that was never
+    used.
     """
     node = request.app[NODE_APP_KEY]
     project_id = parse_project_parameter(request)
@@ -321,7 +336,7 @@ async def get_outcome(request: web.Request) -> web.Response:
         index = node.machine.position.index
         reason = f"no transition of {project_id} with this key is applied as of index {index}"
         to_do = "Check project and idem_key. A proposal that is still on its way may yet be applied."
-        if (removed := node.store.removed_records(project_id)) is None:
+        if (removed := node.store.read_removed_records(project_id)) is None:
             return responses.build_refusal_response(Code.NOT_FOUND, reason, as_of_index=index, help=to_do)
         until = format_timestamp(removed.stamp_ms)
         gap = f"records 1 to {removed.seq} were removed with their keys, so it may have been applied up to {until}"
@@ -332,7 +347,9 @@ async def get_outcome(request: web.Request) -> web.Response:
 
 
 def find_recorded_outcome(node: Node, project_id: str, key: str) -> Accepted | None:
-    """Return the outcome recorded for an idempotency key, or None if this node has not applied one yet."""
+    """Return the outcome recorded for an idempotency key, or None if this node has not applied a proposal with that
+    key yet.
+    """
     entry = node.store.ledger(project_id, key)
     if entry is None:
         return None

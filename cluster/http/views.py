@@ -1,8 +1,8 @@
 """Serves the web page's views of a board: `GET /view/session`, `/view/board`, `/view/task`, `/view/usage` and
 `/view/graph`.
 
-cluster/agents/policy/views/ builds the views, in slices with other requests in between. `swoosh up` serves the same
-views with additional data that only it has, such as its idle agents.
+cluster/agents/policy/views/ builds each view in slices, and other requests are served between the slices. `swoosh up`
+serves the same views with additional data that a node lacks, such as the idle agents.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ SESSION_PATH = "/view/session"
 
 
 @routes.get(SESSION_PATH)
-async def get_session(request: web.Request) -> web.Response:
-    """Respond with the page's session, which offers no actions on a node.
+async def get_page_session(request: web.Request) -> web.Response:
+    """Respond with the web page's session. When a node serves the page, the session offers the user no actions.
 
-    It names the project that has a board, if there is exactly one.
+    The session names the project that has a board, if there is exactly one such project.
     """
     found = await scan_projects_with_boards(request.app)
     only = found.names[0] if found.is_complete and len(found.names) == 1 else None
@@ -41,7 +41,7 @@ async def get_session(request: web.Request) -> web.Response:
 @routes.get("/view/task")
 @routes.get("/view/usage")
 @routes.get("/view/graph")
-async def get_view(request: web.Request) -> web.Response:
+async def get_board_view(request: web.Request) -> web.Response:
     """Respond with a view of a project's board as it is now, or as it was at the earlier log position `at`."""
     node, is_earlier = request.app[NODE_APP_KEY], "at" in request.query
     make_view = select_view_builder(request.path.rpartition("/")[2], request.query)

@@ -1,7 +1,7 @@
 """Serves `GET /watch`, which streams accepted transitions as Server-Sent Events, in the order in which this node
 applied them.
 
-Events are notifications, not records. For certainty, read `/state` or `/wal`. A reader that cannot keep up is
+Events are only notifications: a reader that needs certainty reads `/state` or `/wal`. A reader that cannot keep up is
 disconnected and can resume where it stopped. A slow stream delays nothing else.
 """
 
@@ -40,9 +40,13 @@ RECENT_EVENTS_MAX = 50
 SAMPLE_INTERVAL_SECONDS = 2.0
 REPLAY_BATCH_RECORDS = 64
 HEARTBEAT_SECONDS = 5.0
-"""Proxies close a silent stream after 10 s or more. A node that is cut off ends its streams with the next heartbeat."""
+"""An event stream without events gets a heartbeat at this interval, because proxies close a stream that is silent for
+10 s or more.
+
+A node that is cut off from the leader ends its streams when the next heartbeat is due.
+"""
 CUT_OFF_SECONDS = 10.0
-"""A node without contact to a leader for this long ends its streams."""
+"""A node ends its event streams after this many seconds without contact to a leader."""
 
 
 class TransitionEvent(msgspec.Struct, frozen=True):
@@ -62,7 +66,10 @@ class EventWatcher:
     """Queues the events that one reader has not received yet. If there are too many, the reader is disconnected."""
 
     leader_event = b""
-    """Holds the event about a new leader that has not been sent yet. Only a `SamplingWatcher` gets one."""
+    """Holds the encoded event about a change of leader, until it is sent to the reader.
+
+    Only a `SamplingWatcher` gets such events.
+    """
 
     def __init__(self, project: str) -> None:
         self._project = project
@@ -79,7 +86,7 @@ class EventWatcher:
             self.wake_reader()
 
     def on_leader(self, event: bytes) -> None:
-        """Ignore a change of leader, because readers of every transition do not get that event."""
+        """Ignore the event about a change of leader. Only a `SamplingWatcher` sends such events to its reader."""
 
     def end_stream(self) -> None:
         """End the stream."""
@@ -100,10 +107,10 @@ class EventWatcher:
 
 
 class RecentEvents:
-    """Keeps the newest events of one project, or of all.
+    """Keeps the newest transition events of one project, or of all projects.
 
-    Sampling watchers of all projects share one instance, so an entry costs the node the same however many pages are
-    open.
+    The sampling watchers that watch all projects share one instance, so a log entry costs the node the same however
+    many web pages are open.
     """
 
     def __init__(self, project: str, past: Iterable[TransitionEvent] = ()) -> None:
@@ -121,7 +128,7 @@ class RecentEvents:
         self.count += len(fresh)
 
     def drop_removed_events(self, removal: RecordRemoval) -> None:
-        """Drop the events whose records were removed."""
+        """Drop the events whose WAL records ``removal`` has deleted."""
         for place, event in enumerate(list(self._events)):
             if event and event.project == removal.project and event.seq <= removal.upto:
                 self._events[place] = None
@@ -132,11 +139,10 @@ class RecentEvents:
 
 
 class SamplingWatcher(EventWatcher):
-    """Gets only the newest events, every `SAMPLE_INTERVAL_SECONDS`.
+    """Gives its reader only the newest transition events, once every `SAMPLE_INTERVAL_SECONDS`.
 
-    That is enough for a person, and cheap however much happens.
-
-    It learns of a new leader at once, so that a page need not poll for that.
+    Such a sample is enough for a person who watches the web page, and is cheap however many transitions happen. A
+    change of leader is sent at once, so that the page need not poll for it.
     """
 
     def __init__(self, recent: RecentEvents, most: int) -> None:
@@ -178,14 +184,15 @@ class WatcherRegistry:
 
     @property
     def refusal_reason(self) -> str | None:
-        """Return the reason why no further stream can be opened, or None if one can."""
+        """Return the reason why no further event stream can be opened, or None if a stream can be opened."""
         if self._ending:
             return "this node is shutting down"
         return f"{self._most} streams are open" if len(self._open) >= self._most else None
 
     def open_watcher(self, project: str, newest: int = 0) -> EventWatcher:
-        """Open a watcher of all events. With `newest`, open a sampling watcher that begins with that many past
-        events.
+        """Open a watcher that gets every event of `project`.
+
+        If `newest` is not 0, open a sampling watcher instead, which begins with up to `newest` past events.
         """
         watcher = EventWatcher(project) if not newest else SamplingWatcher(self._get_recent_events(project), newest)
         self._open.add(watcher)
@@ -214,7 +221,7 @@ class WatcherRegistry:
             self._all.drop_removed_events(removal)
 
     def on_leader(self, leader: str | None) -> None:
-        """Tell all watchers that another member leads, or that none does."""
+        """Tell all watchers that the cluster's leader has changed. ``leader`` is None if there is no leader now."""
         event = b"event: leader\ndata: %b\n\n" % msgspec.json.encode({"leader": leader})
         for watcher in self._open:
             watcher.on_leader(event)
@@ -231,8 +238,10 @@ WATCHER_REGISTRY = web.AppKey("watchers", WatcherRegistry)
 
 @routes.get("/watch", allow_head=False)
 async def get_watch(request: web.Request) -> web.StreamResponse:
-    """Stream the events of `project` (`*` for all) after `from` or `Last-Event-ID`. The stream of one project resumes
-    without a gap, unless records were removed.
+    """Stream the transition events of the query's `project` (`*` for all), starting at the position that the parameter
+    `from` or the header `Last-Event-ID` gives.
+
+    The stream of a single project resumes without a gap, unless old records were removed.
     """
     node, watchers = request.app[NODE_APP_KEY], request.app[WATCHER_REGISTRY]
     project = (
@@ -253,7 +262,9 @@ async def get_watch(request: web.Request) -> web.StreamResponse:
     stream.force_close()  # so that a reader whose stream ended connects anew, perhaps to another node
     with register_watcher(request, project, newest) as watcher:
         await stream.prepare(request)
-        sent = await _send_missed_events(stream, node, project, after, restored=_resumes_from_before_restore(request))
+        sent = await _send_missed_events(
+            stream, node, project, after, restored=_is_resuming_from_before_restore(request)
+        )
         shows_members = newest and project == ALL_PROJECTS_WILDCARD and after is None
         await _stream_events(stream, node, watcher, sent, request.app[MEMBERS_EVENT] if shows_members else None)
     return stream
@@ -274,9 +285,11 @@ def register_watcher(request: web.Request, project: str, newest: int = 0) -> Ite
 async def _send_missed_events(
     stream: web.StreamResponse, node: Node, project: str, after: int | None, *, restored: bool
 ) -> int:
-    """Send the events that a reader has missed, or a gap event if they cannot be known.
+    """Send the events after the sequence number ``after``, which a resuming reader has missed.
 
-    Return the last sequence number sent.
+    Send a gap event instead if the missed events cannot be determined.
+
+    Return the sequence number up to which stored events were replayed, or 0 if there was no replay.
     """
     found = node.machine.project(project) if project != ALL_PROJECTS_WILDCARD else None
     if project != ALL_PROJECTS_WILDCARD and found is None:
@@ -295,7 +308,11 @@ async def _send_missed_events(
 async def _stream_events(
     stream: web.StreamResponse, node: Node, watcher: EventWatcher, sent: int, bulletin: CachedValue[bytes] | None
 ) -> None:
-    """Stream the events after those already sent. Also send a page the state of the members regularly."""
+    """Write the watcher's events with a sequence number above ``sent`` to ``stream``, until the watcher ends or the
+    node is cut off from the leader.
+
+    If ``bulletin`` is given, also send its event with the status of the cluster's members regularly, for the web page.
+    """
     while True:
         events = await watcher.wait_for_events(node.clock, HEARTBEAT_SECONDS)
         if watcher.over:
@@ -314,7 +331,7 @@ def is_cut_off_from_leader(node: Node) -> bool:
     """Return whether the node has had no contact with a leader for so long that its readers should switch to
     another node.
     """
-    return node.health.staleness_s() > CUT_OFF_SECONDS
+    return node.health.compute_staleness_seconds() > CUT_OFF_SECONDS
 
 
 def _encode_gap_event(reason: str, **more: int) -> bytes:
@@ -322,10 +339,11 @@ def _encode_gap_event(reason: str, **more: int) -> bytes:
 
 
 async def _replay_stored_events(stream: web.StreamResponse, node: Node, project: str, after: int) -> int:
-    """Send the stored events after a sequence number.
+    """Send the events of the project's stored WAL records after the sequence number ``after``.
 
-    Send a gap event wherever records were removed, even if that happened while a slow reader was still on its way to
-    them. Return the last sequence number sent.
+    Return the last sequence number sent, or ``after`` if there are no such records.
+
+    Send a gap event wherever old records were removed, even if they were removed during this replay to a slow reader.
     """
     while True:
         records = list(node.store.wal(project, after + 1, REPLAY_BATCH_RECORDS))
@@ -348,10 +366,10 @@ def _decode_wal_events(records: Iterable[bytes]) -> Iterable[TransitionEvent]:
         yield TransitionEvent(record.project, record.index, record.seq, data)
 
 
-def _resumes_from_before_restore(request: web.Request) -> bool:
-    """Return whether the reader's last event happened before the cluster was restored.
+def _is_resuming_from_before_restore(request: web.Request) -> bool:
+    """Return whether the reader's `Last-Event-ID` names an event from before the cluster was restored from a backup.
 
-    The events after it may then be different ones with the same numbers.
+    In that case, the restored cluster may use the same sequence numbers for different events.
     """
     index = request.headers.get("Last-Event-ID", "").partition(".")[0]
     return is_sequence_number(index) and 0 < int(index) < request.app[NODE_APP_KEY].first_index

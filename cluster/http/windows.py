@@ -1,8 +1,8 @@
-"""Serves `GET /windows`, which shows the current window, and which classes of transitions are open in it.
+"""Serves `GET /windows`, which shows the current time window, and which classes of transitions are allowed in it.
 
 The response shows how the guard `window_open` would decide now, by this node's clock. The guard itself uses the time of
-the log entry, so the result may differ near the edge of a window. Callers can use it to avoid proposals that would be
-refused.
+the log entry, so its result may differ near the edge of a window. Callers can use the response to avoid proposals that
+would be refused.
 """
 
 from __future__ import annotations
@@ -25,7 +25,10 @@ routes = web.RouteTableDef()
 
 @routes.get("/windows")
 async def get_windows(request: web.Request) -> web.Response:
-    """Respond with the windows of one project. `reverb` depends on the window in which the project was last active."""
+    """Respond with the current window of one project, and with whether each window class is open.
+
+    Whether the class `reverb` is open depends on the window in which the project was last active.
+    """
     node = request.app[NODE_APP_KEY]
     project = await read_requested_project(request)
     if not isinstance(project.regions, state.ProjectRegions):
@@ -41,7 +44,7 @@ def describe_open_windows(active: str, board: windows.Board, now_ms: int) -> dic
     window = windows.find_current_window(board, now_ms)
     current = None if window is None else window.id
     return {
-        "pressure_percent": retry_hints.compute_pressure_percent(board, now_ms),
+        "pressure_percent": retry_hints.compute_retry_delay_increase_percent(board, now_ms),
         "source": board.setting("window_source"),
         "window_id": current,
         "active_window_id": active,
@@ -52,7 +55,9 @@ def describe_open_windows(active: str, board: windows.Board, now_ms: int) -> dic
 def _describe_window_class(
     name: str, current: str | None, active: str, board: windows.Board, now_ms: int
 ) -> dict[str, Any]:
-    """Say whether one class is open, which window a proposal must name, and when the class opens if that is known."""
+    """Say whether the window class ``name`` is open, which window id a proposal of that class must name, and when
+    the class opens if that is known.
+    """
     named = active if name == "reverb" else current
     callers_choice = "a window" if name != "reverb" else ""  # where windows are always open
     verdict = windows.verdict(name, named or callers_choice, active, board, now_ms)
@@ -68,9 +73,10 @@ def _describe_window_class(
 
 def add_window_opening_time(node: Node, answer: Answer) -> Answer:
     """Add to a refusal the time until its transition's window opens, if that window is closed now or has caused the
-    refusal.
+    refusal. Return any other outcome unchanged.
 
-    A refusal for the phase gets it too, since a project often enters a phase only when that window opens.
+    A refusal due to the wrong phase also gets the time, since a project often enters a phase only when the window
+    opens.
     """
     if not isinstance(answer, Refused) or answer.code not in (Code.GUARD_REJECTED, Code.WRONG_PHASE):
         return answer
@@ -84,7 +90,7 @@ def add_window_opening_time(node: Node, answer: Answer) -> Answer:
         transition.window and answer.failing_guard != "authorised" and (project := node.machine.project(answer.project))
     ):
         active = state.as_project(project.regions).execution.active_window_id
-        wait_ms = retry_hints.compute_ms_until_open(transition.window, active, board, now_ms)
+        wait_ms = retry_hints.compute_ms_until_window_opens(transition.window, active, board, now_ms)
     else:
         return answer
     has_just_opened = wait_ms == 0 and answer.failing_guard == "window_open"

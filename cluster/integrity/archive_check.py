@@ -1,7 +1,8 @@
-"""Checks that an archive and a store together have the whole history of each project.
+"""Checks that the archive of removed records and a node's store together have the whole history of each project.
 
-The archived records must form the chains from the project's first state to the hashes with which the store's records
-start. Each removed task must be there as it was: the step that removed it names its hash.
+The archived records must form unbroken hash chains from the project's first state to the hashes with which the store's
+records start. Each removed task must be in the archive unchanged, which is checked against the hash in the step that
+removed the task.
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.integrity.chains import ChainHeads, initial_state_hashes, require_equal, verify_next_step
-from cluster.integrity.stored import Finding, StoreUnderCheck
+from cluster.integrity.chains import ChainHeads, compute_initial_state_hashes, require_equal, verify_next_step
+from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck
 from cluster.storage import archive
 from cluster.storage.archive import ArchiveFolder, ArchivingCluster
 from swoosh import genesis, retention, wal
@@ -27,29 +28,32 @@ from swoosh.wal import WalRecord
 
 
 def list_archiving_clusters(document: Genesis) -> list[ArchivingCluster]:
-    """Return a cluster and those from which it was restored, the oldest first. All may have written to the archive."""
+    """Return the cluster whose genesis is ``document``, and the clusters from which it was restored, the oldest first.
+
+    Each of these clusters may have written to the archive.
+    """
     origins = [each.origin for each in genesis.iter_genesis_lineage(document) if isinstance(each.origin, RestoreOrigin)]
     earlier = [ArchivingCluster(genesis.cluster_id(origin.genesis), origin.index) for origin in reversed(origins)]
     return [*earlier, ArchivingCluster(genesis.cluster_id(document))]
 
 
 class ArchiveCheck:
-    """Checks the archive against a store, for all projects. ``run`` fills the attributes.
+    """Checks the archive of removed records against a store, for all projects. ``run`` fills the attributes.
 
-    Attributes:
-        unchecked: what was erased, or removed without an archive as the policy asked, and so cannot be checked.
-        records, tasks: how many removed ones the archive is shown to have.
+    ``unchecked`` describes the records that cannot be checked, because they were erased or were deliberately removed
+    without being archived. ``records`` and ``tasks`` count the removed records and tasks that were verified in the
+    archive.
     """
 
     def __init__(self, subject: StoreUnderCheck, folder: ArchiveFolder) -> None:
         self._subject, self._folder, self._writers = subject, folder, list_archiving_clusters(subject.genesis)
-        self._initial_hashes = initial_state_hashes(subject)
-        self.findings: list[Finding] = []
+        self._initial_hashes = compute_initial_state_hashes(subject)
+        self.findings: list[IntegrityFinding] = []
         self.unchecked: list[str] = []
         self.records = self.tasks = 0
 
     def run(self) -> None:
-        """Check every project. A damaged file ends the check of its project only."""
+        """Check the archive of every project. A damaged archive file ends only the check of its own project."""
         for project_id, _ in self._subject.store.projects():
             project = self._subject.store.project(project_id)
             if project is not None and retention.get_last_erasure(project.regions):
@@ -58,46 +62,46 @@ class ArchiveCheck:
             try:
                 self._check_project(project_id)
             except CorruptDataError as error:
-                self.findings.append(Finding("archive", project_id, str(error)))
+                self.findings.append(IntegrityFinding("archive", project_id, str(error)))
 
     def _check_project(self, project_id: str) -> None:
         gaps: list[range] = []
         removals: dict[int, bool] = {}
         tasks = {
             kind.removal_transition: _ArchivedTaskChecker(self._folder, self._writers, project_id, kind)
-            for kind in archive.TaskKind
+            for kind in archive.ArchivedTaskKind
         }
         for record in self._iterate_all_records(project_id, gaps):
             logged = record.logged_inputs or {}
             if record.transition_name == "RECORDS_REMOVED":
-                removals[_convert_input(logged["seq"], int)] = bool(logged.get("archived"))
+                removals[_convert_logged_input(logged["seq"], int)] = bool(logged.get("archived"))
             elif record.transition_name in tasks and logged.get("archived"):
-                self.tasks += tasks[record.transition_name].check_removal(
-                    record, _convert_input(logged["tasks"], list[str])
+                self.tasks += tasks[record.transition_name].verify_and_count_removed_tasks(
+                    record, _convert_logged_input(logged["tasks"], list[str])
                 )
         folder = f"{self._writers[-1].cluster_id}/{project_id}"
         for gap in gaps:
-            for part, is_missing in _split_gap(gap, removals):
+            for part, is_missing in _split_gap_by_archiving(gap, removals):
                 what = f"records {part[0]} to {part[-1]}"
                 if is_missing:
                     reason = f"{what} are missing: no file in {folder} has them"
-                    self.findings.append(Finding("archive", project_id, reason))
+                    self.findings.append(IntegrityFinding("archive", project_id, reason))
                 else:
                     self.unchecked.append(f"{what} of {project_id}, which were removed without an archive")
 
     def _iterate_all_records(self, project_id: str, gaps: list[range]) -> Iterator[WalRecord]:
         """Yield a project's records, first from the archive and then from the store. Add missing ranges to ``gaps``."""
         store = self._subject.store
-        removed, seq = store.removed_records(project_id), store.first_seq(project_id)
+        removed, seq = store.read_removed_records(project_id), store.read_first_stored_seq(project_id)
         links = ChainHeads(0, "", self._initial_hashes.get(project_id, EMPTY_PROJECT_STATE_HASH), "", "")
-        for each in archive.read_steps(self._folder, self._writers, project_id):
+        for each in archive.read_archived_steps(self._folder, self._writers, project_id):
             if each.seq >= seq:
                 if store.record(project_id, each.seq) not in (None, each.step.record):
                     raise CorruptDataError(f"{each.path}: record {each.seq} differs from the one that the node has")
                 continue
             if each.seq > links.seq + 1:
                 gaps.append(range(links.seq + 1, each.seq))
-                links = _chain_heads_before(each)
+                links = _read_chain_heads_before(each)
             try:
                 links, record, _ = verify_next_step(project_id, links, each.step)
             except CorruptDataError as error:
@@ -107,7 +111,7 @@ class ArchiveCheck:
         if removed is not None and links.seq < removed.seq:
             gaps.append(range(links.seq + 1, seq))
         elif removed is not None:
-            ends = ChainHeads.after_removed(removed)
+            ends = ChainHeads.from_removed_records(removed)
             reached = links._replace(ledger=ends.ledger) if gaps else links  # its digest covers the gaps too
             require_equal(f"the hashes after record {removed.seq}, the last one removed", ends, reached)
         while (data := store.record(project_id, seq)) is not None:
@@ -116,10 +120,12 @@ class ArchiveCheck:
 
 
 class _ArchivedTaskChecker:
-    """Reads a project's archived tasks as its records are replayed, and checks them against each removal."""
+    """Reads a project's archived tasks while the project's records are replayed, and checks the tasks against each
+    record that has removed tasks.
+    """
 
     def __init__(
-        self, folder: ArchiveFolder, writers: list[ArchivingCluster], project_id: str, kind: archive.TaskKind
+        self, folder: ArchiveFolder, writers: list[ArchivingCluster], project_id: str, kind: archive.ArchivedTaskKind
     ) -> None:
         self._folder, self._writers = folder, writers
         self._unread: dict[str, list[tuple[int, PurePosixPath]]] = {
@@ -128,12 +134,14 @@ class _ArchivedTaskChecker:
         }
         self._tasks: dict[str, dict[str, Any]] = {}
 
-    def check_removal(self, record: WalRecord, names: list[str]) -> int:
-        """Check that the archive has the tasks that a record removed, with the recorded hash. Return their number."""
+    def verify_and_count_removed_tasks(self, record: WalRecord, names: list[str]) -> int:
+        """Check that the archive has the tasks ``names``, which ``record`` has removed, and that they match the
+        hash in the record. Return the number of these tasks.
+        """
         writer = next(each for each in self._writers if each.restored_at is None or record.index <= each.restored_at)
         unread = self._unread[writer.cluster_id]
         while unread and unread[-1][0] < record.seq:
-            self._tasks |= archive.read_tasks(self._folder, unread.pop()[1])
+            self._tasks |= archive.read_archived_tasks(self._folder, unread.pop()[1])
         if missing := [name for name in names if name not in self._tasks]:
             raise CorruptDataError(f"no file has the task {missing[0]}, which record {record.seq} has removed")
         archived_hash = hash_entries({name: self._tasks.pop(name) for name in names})
@@ -144,11 +152,14 @@ class _ArchivedTaskChecker:
         return len(names)
 
 
-def _split_gap(gap: range, removals: dict[int, bool]) -> Iterator[tuple[range, bool]]:
-    """Split a gap into the records that the archive should have (True), and those that left without one (False).
+def _split_gap_by_archiving(gap: range, removals: dict[int, bool]) -> Iterator[tuple[range, bool]]:
+    """Split a range of missing records into parts, and yield each part with whether the archive should have it.
 
-    ``removals`` says of each removal, by its last record, whether it was archived. It lacks those whose own record is
-    in a gap. These count like the next one, and as archived if they end the gap.
+    False means that the part was deliberately removed without being archived.
+
+    ``removals`` maps the last sequence number of each removal of records to whether that removal was archived. A
+    removal is absent from ``removals`` if its own record is missing too. Such a removal is treated like the next known
+    removal, or as archived if it ends the gap.
     """
     ends = {gap[-1]: True} | {seq: is_archived for seq, is_archived in removals.items() if seq in gap}
     start = gap.start
@@ -158,7 +169,7 @@ def _split_gap(gap: range, removals: dict[int, bool]) -> Iterator[tuple[range, b
         start = stop
 
 
-def _chain_heads_before(first: archive.ArchivedStep) -> ChainHeads:
+def _read_chain_heads_before(first: archive.ArchivedStep) -> ChainHeads:
     """Return the hashes that an archived step names as its predecessors."""
     try:
         decided = msgspec.json.decode(first.step.decision, type=DecisionRecord)
@@ -169,5 +180,5 @@ def _chain_heads_before(first: archive.ArchivedStep) -> ChainHeads:
     )
 
 
-def _convert_input(value: object, kind: Any) -> Any:
+def _convert_logged_input(value: object, kind: Any) -> Any:
     return msgspec.convert(value, kind)

@@ -1,7 +1,7 @@
 """Checks snapshots in a separate process at low priority (`python -m cluster.integrity.background`).
 
-A running node checks the state in each new snapshot. If it is the node's turn, it also replays the log from the
-snapshot before, and stops if the bytes differ: its state is then not a valid copy.
+A running node checks the state in each new snapshot. The nodes also take turns in replaying the log from the previous
+snapshot. A node stops if its replay gives other bytes than it has stored, because its state is then not a valid copy.
 """
 
 from __future__ import annotations
@@ -22,34 +22,39 @@ from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, bu
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.system import exit_when_parent_dies
 from cluster.storage.charts import packaged_chart
-from cluster.storage.history import LIMITS, HistoryLimits
+from cluster.storage.history import DEFAULT_HISTORY_LIMITS, HistoryLimits
 from cluster.storage.kv import KeyValue, StoreMissing
-from cluster.storage.snapshots import open_snapshot_store, remove_copies
+from cluster.storage.snapshots import open_snapshot_store, remove_snapshot_copies
 from swoosh import snapshot
 from swoosh.errors import CorruptDataError
 from swoosh.snapshot import SnapshotManifest
 
-MODULE = "cluster.integrity.background"
+CHECK_MODULE_NAME = "cluster.integrity.background"
 
 _log = structlog.get_logger(__name__)
 
 
-async def check_in_background(
-    base: Path | None, target: Path, replayed: bool, history: Path | None = None, limits: HistoryLimits = LIMITS
+async def check_snapshot_in_background(
+    base: Path | None,
+    target: Path,
+    replayed: bool,
+    history: Path | None = None,
+    limits: HistoryLimits = DEFAULT_HISTORY_LIMITS,
 ) -> str | None:
     """Check the snapshot at ``target`` in another process.
 
-    With ``replayed``, the log from the snapshot at ``base``, or from the genesis, must lead to it. Return the report if
-    that replay gives other bytes than are stored, and otherwise None. The entries in between are added to ``history``.
+    With ``replayed``, also replay the log from the snapshot at ``base``, or from the genesis, and compare the result
+    with ``target``. Return the check's report if the replay gives other bytes than are stored, and otherwise None. The
+    log entries between the two snapshots are added to the directory ``history``.
 
-    Stop the node (DAMAGED) if the snapshot is damaged, since its files are the store's. If the check could not run, log
-    that and return None.
+    Stop the node with the exit code DAMAGED if the snapshot is damaged, since the snapshot shares its files with the
+    store. If the check could not run, log a warning and return None.
     """
     options = ["--history", str(history.absolute()), *map(str, limits)] if history is not None and limits.size else []
     options += [] if base is None else ["--base", str(base.absolute())]
     options += ["--replay"] if replayed else []
     code, out, err = await _run_in_child_process(
-        target, "cluster.runtime.idle", MODULE, str(target.absolute()), *options
+        target, "cluster.runtime.idle", CHECK_MODULE_NAME, str(target.absolute()), *options
     )
     details: dict[str, object] = {"target": str(target), "base": str(base), "report": out}
     if code == ExitCode.DIVERGED:
@@ -68,19 +73,22 @@ async def check_in_background(
 
 
 async def verify_checkpoint_in_background(target: Path, manifest: SnapshotManifest) -> str | None:
-    """Check in another process that the checkpoint at ``target`` is the state that ``manifest`` describes.
+    """Check in another process that the store checkpoint at ``target`` holds the state that ``manifest`` describes.
 
-    Return None, or what is wrong. A check that could not run counts as wrong.
+    Return None if it does, and otherwise a description of the problem. A check that could not run counts as failed.
     """
     described = snapshot.encode(manifest).decode()
-    code, out, err = await _run_in_child_process(target, MODULE, str(target.absolute()), "--manifest", described)
+    code, out, err = await _run_in_child_process(
+        target, CHECK_MODULE_NAME, str(target.absolute()), "--manifest", described
+    )
     return None if code == 0 else f"exit {code}: {out} {err}"
 
 
 async def _run_in_child_process(target: Path, module: str, *arguments: str) -> tuple[int, str, str]:
-    """Run a module on ``target`` in another process.
+    """Run the Python ``module`` with ``arguments`` in another process, to check the snapshot at ``target``.
 
-    Return its exit code, its output and the end of its error output. The code is 1 if it cannot be started.
+    Return the process's exit code, its output and the end of its error output. The exit code is 1 if the process cannot
+    be started.
     """
     command = build_python_command(module, *arguments)
     child = ChildProcess(command, stdout=StdioTarget.PIPE, stderr=StdioTarget.PIPE, group=ProcessGroup.INHERITED)
@@ -93,14 +101,14 @@ async def _run_in_child_process(target: Path, module: str, *arguments: str) -> t
         return 1, "", str(error)
     finally:
         if process and process.returncode:
-            remove_copies(target.parent, process.pid)
+            remove_snapshot_copies(target.parent, process.pid)
 
 
 def main(arguments: list[str]) -> int:
     """Run the checks on a snapshot and print the report as one JSON line. See ``--help``.
 
-    Returns:
-        0, or DIVERGED if the replay gives other bytes, or DAMAGED if the snapshot itself does not verify.
+    Return the exit code: 0 on success, DIVERGED if replaying the log gives other bytes than are stored, or DAMAGED if
+    the snapshot itself does not verify.
     """
     parser = argparse.ArgumentParser(
         prog="python -m cluster.integrity.background", description="Check the state in a snapshot."

@@ -1,7 +1,8 @@
-"""Checks the state and the chains of a store.
+"""Checks the state and the hash chains of a store.
 
-Every project's hash must match its head row, and the total the manifest if the store is a snapshot. Every WAL record
-must follow from the one before it, and Decision Records, ledger and heads from those.
+Every project's state hash must match its head row. If the store is a snapshot, the hash of all projects together must
+match the manifest. Every WAL record must follow from the previous record, and the Decision Records, the idempotency
+ledger and the head rows must follow from the WAL records.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.integrity.stored import Finding, StoreUnderCheck, shorten_value
+from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck, shorten_value
 from cluster.storage.oldest_records import StoredStep
 from cluster.storage.store import Store
 from swoosh import decision, genesis, idempotency, proposal, restore, snapshot, submission, wal
@@ -21,28 +22,33 @@ from swoosh.state import EMPTY_PROJECT_STATE_HASH, RemovedRecords
 from swoosh.wal import WalRecord
 
 
-def verify_state(subject: StoreUnderCheck) -> list[Finding]:
-    """Load every project, and compare the hashes with the manifest if the store is a snapshot."""
+def verify_state(subject: StoreUnderCheck) -> list[IntegrityFinding]:
+    """Load and verify the state of every project, and compare the hashes with the manifest if the store is a snapshot.
+
+    Return the problems found.
+    """
     findings, divergence = [], subject.store.divergence
     if divergence is not None:
         reason = f"a majority agreed on {divergence.agreed}, this node computed {divergence.ours}"
-        findings.append(Finding("state", f"index {divergence.at}", reason))
+        findings.append(IntegrityFinding("state", f"index {divergence.at}", reason))
     for project_id, _ in subject.store.projects():
         try:
             subject.store.project(project_id)
         except CorruptDataError as error:
-            findings.append(Finding("state", project_id, str(error)))
-    manifest = subject.store.manifest(subject.store.position().index)
+            findings.append(IntegrityFinding("state", project_id, str(error)))
+    manifest = subject.store.read_snapshot_manifest(subject.store.position().index)
     if manifest is not None and not findings:
         try:
             snapshot.check(snapshot.decode_manifest(manifest), subject.create_machine())
         except CorruptDataError as error:
-            findings.append(Finding("state", "manifest", str(error)))
+            findings.append(IntegrityFinding("state", "manifest", str(error)))
     return findings
 
 
 class ChainHeads(NamedTuple):
-    """The last hashes of a project's chains (WAL, state, decisions and ledger) after the record ``seq``."""
+    """Holds the last hashes of a project's four hash chains (WAL, state, decisions and ledger) after the record
+    ``seq``.
+    """
 
     seq: int
     wal: str
@@ -51,40 +57,41 @@ class ChainHeads(NamedTuple):
     ledger: str
 
     @classmethod
-    def after_removed(cls, removed: RemovedRecords) -> ChainHeads:
-        """Return the last hashes of the chains after the last removed record."""
+    def from_removed_records(cls, removed: RemovedRecords) -> ChainHeads:
+        """Return the chain heads after the last of a project's ``removed`` records, where the chains of the
+        remaining records begin.
+        """
         return cls(removed.seq, removed.record_hash, removed.state_hash, removed.decision, removed.ledger_digest)
 
 
-def verify_chains(subject: StoreUnderCheck) -> Iterator[Finding]:
-    """Verify the chains of records of every project, and yield a finding for each project where they break."""
-    initial_hashes = initial_state_hashes(subject)
+def verify_chains(subject: StoreUnderCheck) -> Iterator[IntegrityFinding]:
+    """Verify the hash chains of every project's records, and yield a finding for each project with a broken chain."""
+    initial_hashes = compute_initial_state_hashes(subject)
     for project_id, _ in subject.store.projects():
         try:
             for _ in verify_project_chain(subject.store, project_id, initial_hashes):
                 pass
         except CorruptDataError as error:
-            yield Finding("chain", project_id, str(error))
+            yield IntegrityFinding("chain", project_id, str(error))
 
 
 def verify_project_chain(store: Store, project_id: str, initial_hashes: Mapping[str, str | None]) -> Iterator[None]:
-    """Verify a project's chains of records, yielding after each record.
+    """Verify the hash chains of a project's records, and yield after each record so that the caller can pause.
 
-    Entries applied meanwhile do not matter. Where records were removed, the check continues with the hashes that the
-    state keeps of the last removed one.
+    Log entries that are applied during the check do not disturb it. Where old records were removed, the check continues
+    with the hashes that the state keeps of the last removed record.
 
-    Raises:
-        CorruptDataError: a record, or what belongs to it, does not continue the chains, or they do not lead to the
-            head.
+    Raise ``CorruptDataError`` if a record or its associated data does not continue the chains, or if the chains do not
+    lead to the project's head row.
     """
     links = ChainHeads(0, "", initial_hashes.get(project_id, EMPTY_PROJECT_STATE_HASH), "", "")
     while True:
         data = store.record(project_id, links.seq + 1)
         if data is None:
-            removed = store.removed_records(project_id)
+            removed = store.read_removed_records(project_id)
             if removed is None or removed.seq <= links.seq:
                 break
-            links = ChainHeads.after_removed(removed)
+            links = ChainHeads.from_removed_records(removed)
             continue
         try:
             links = _verify_stored_step(store, project_id, links, data)
@@ -100,11 +107,14 @@ def verify_project_chain(store: Store, project_id: str, initial_hashes: Mapping[
             require_equal(f"{project_id}, head row, {name}", claimed, computed)
 
 
-def initial_state_hashes(subject: StoreUnderCheck) -> dict[str, str | None]:
-    """Return the first state hash of each project in the genesis, or None for it if this build lacks its chart.
+def compute_initial_state_hashes(subject: StoreUnderCheck) -> dict[str, str | None]:
+    """Return the first state hash of each project in the genesis.
 
-    The chains of a restored cluster begin with the genesis of the first one. Only a node without a store has its own
-    genesis for a while, until it has installed a peer's state.
+    The hashes are None if this build lacks the genesis's statechart.
+
+    The hash chains of a restored cluster begin with the genesis of the original cluster, so that genesis is used. The
+    exception is a node that has started without a store: it uses the restored cluster's own genesis until it has
+    installed a peer's state.
     """
     *_, first = genesis.iter_genesis_lineage(subject.genesis)
     if subject.store.position().index < restore.compute_first_index(subject.genesis):
@@ -116,12 +126,13 @@ def initial_state_hashes(subject: StoreUnderCheck) -> dict[str, str | None]:
 
 
 def verify_next_step(project_id: str, links: ChainHeads, step: StoredStep) -> tuple[ChainHeads, WalRecord, LedgerEntry]:
-    """Verify that a step continues the chains. Return their new last hashes, its record and its ledger entry.
+    """Verify that ``step`` continues a project's hash chains from the heads ``links``.
 
-    Raises:
-        CorruptDataError: the record, or something that belongs to it, does not continue the chains.
+    Return the new chain heads, the step's WAL record and its ledger entry.
+
+    Raise ``CorruptDataError`` if the record or its associated data does not continue the chains.
     """
-    wal.check_chain([step.record], prev_record_hash=links.wal, state_pre_hash=links.state)
+    wal.check_record_chain([step.record], prev_record_hash=links.wal, state_pre_hash=links.state)
     record, record_hash = wal.decode_wal_record(step.record), wal.compute_record_hash(step.record)
     require_equal("project and seq", (record.project, record.seq), (project_id, links.seq + 1))
     derived = _derive_decision(record, record_hash, links.decision, step.decision)
@@ -136,9 +147,12 @@ def verify_next_step(project_id: str, links: ChainHeads, step: StoredStep) -> tu
 
 
 def _verify_stored_step(store: Store, project_id: str, links: ChainHeads, data: bytes) -> ChainHeads:
-    """Verify a stored step as ``verify_next_step`` does, and also the rows that point to it by id and by key."""
+    """Verify that the stored WAL record ``data`` continues a project's hash chains, and return the new chain heads.
+
+    Also verify the rows through which the step is found by its decision id and by its idempotency key.
+    """
     seq = links.seq + 1
-    step = StoredStep(data, store.decision_at(project_id, seq) or b"", store.submission(project_id, seq))
+    step = StoredStep(data, store.read_decision_by_seq(project_id, seq) or b"", store.submission(project_id, seq))
     links, record, entry = verify_next_step(project_id, links, step)
     require_equal(f"decision {links.decision}", store.decision(links.decision), step.decision)
     stored = store.ledger(project_id, record.idem_key)
@@ -148,9 +162,10 @@ def _verify_stored_step(store: Store, project_id: str, links: ChainHeads, data: 
 
 
 def _is_key_reused(store: Store, record: WalRecord, entry: LedgerEntry | None) -> bool:
-    """Return whether a key's ledger entry belongs to a later record, as it may after LEDGER_PRUNED.
+    """Return whether the idempotency key of ``record`` was used again by a later record, to which the ledger ``entry``
+    now belongs.
 
-    The entry is then checked together with that later record.
+    A key can be reused after the transition LEDGER_PRUNED. The entry is then checked together with the later record.
     """
     later = store.record(record.project, entry.seq) if entry and entry.seq > record.seq else None
     return later is not None and wal.decode_wal_record(later).idem_key == record.idem_key
@@ -161,8 +176,8 @@ def _derive_decision(
 ) -> decision.DecisionRecord:
     """Derive the Decision Record that belongs to a WAL record.
 
-    The redaction rules may have changed since, so the stored record shows which paths were redacted. The deepest path
-    goes first, since redacting a member removes everything below it.
+    The redaction rules may have changed since the record was written, so the paths to redact are taken from
+    ``stored_decision``. The deepest path is redacted first, since redacting a field removes everything below it.
     """
     try:
         redactions = msgspec.json.decode(stored_decision or b"{}", type=_RedactionsField).redactions
@@ -178,6 +193,9 @@ class _RedactionsField(msgspec.Struct):
 
 
 def require_equal(what: str, stored: object, expected: object) -> None:
-    """Raise Corrupt, naming ``what``, unless the stored value equals the expected one."""
+    """Raise ``CorruptDataError`` unless the ``stored`` value equals the ``expected`` value.
+
+    ``what`` names the value in the error message.
+    """
     if stored != expected:
         raise CorruptDataError(f"{what}: stored is {shorten_value(stored)}, expected {shorten_value(expected)}")

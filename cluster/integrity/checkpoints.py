@@ -38,40 +38,49 @@ from swoosh.limits import CHECKPOINT_EVERY
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Code, Refused
 
-KEPT = 8
-"""The number of hashes remembered for each node. A node that is further behind is compared at a later checkpoint."""
-MARK_SECONDS = 1.0
-DISPUTE_SECONDS = 2.0
-"""How long a leader waits for reports that could settle a disagreement, before it records the disagreement in the
-log."""
-DOUBT_SECONDS = 10.0
-"""How long a node that doubts its own state waits for the others."""
-RUNBOOK = "docs/troubleshooting.md#nodes-disagree"
+REMEMBERED_HASHES_MAX = 8
+"""At most this many reported state hashes are remembered for each node.
+
+A node that is further behind is compared at a later checkpoint.
+"""
+HASH_REQUEST_INTERVAL_SECONDS = 1.0
+DISPUTE_TIMEOUT_SECONDS = 2.0
+"""A leader waits this many seconds for reports that could settle a disagreement about the state hash, before it
+records the disagreement in the log.
+"""
+COMPARISON_TIMEOUT_SECONDS = 10.0
+"""A node whose replay contradicts its stored state waits this many seconds for the other nodes to compare their
+state hashes.
+"""
+TROUBLESHOOTING_LINK = "docs/troubleshooting.md#nodes-disagree"
 
 _log = structlog.get_logger(__name__)
 
 
 def is_hash_report_due(applied: Applied, every: int = CHECKPOINT_EVERY) -> bool:
-    """Return whether a node must report its cluster hash after this entry.
+    """Return whether a node must report its cluster hash after the ``applied`` log entry.
 
-    That is so at regular intervals, at a mark, and after an internal error, which only this node may have had.
+    A report is due once in ``every`` entries, after an entry that asks for a comparison of hashes, and after an
+    internal error, which may have occurred only on this node.
     """
     marked = any(isinstance(note, HashRequestItem) for note in applied.notes)
     return marked or applied.position.index % every == 0 or _had_internal_error(applied)
 
 
 def find_majority_hash(votes: Mapping[str, str], members: int) -> str | None:
-    """Return the hash reported by a majority of `members`, or None."""
+    """Return the hash that a majority of the cluster has reported in ``votes``, or None.
+
+    ``members`` is the number of the cluster's members.
+    """
     ((most_common, count),) = Counter(votes.values()).most_common(1) or [("", 0)]
     return most_common if 2 * count > members else None
 
 
 class Checkpointer:
-    """Compares this node's state hash with those of the other members. Call ``tick`` a few times a second.
+    """Compares this node's state hash with the hashes of the other members. Call ``tick`` a few times a second.
 
-    Args:
-        every: the number of entries between two checkpoints; the same on every node.
-        handover_timeout: how many seconds a leader with a wrong state waits for its successor.
+    ``every`` is the number of log entries between two checkpoints, and must be the same on every node. A leader with a
+    wrong state waits ``handover_timeout`` seconds for its successor before it stops.
     """
 
     def __init__(
@@ -86,7 +95,7 @@ class Checkpointer:
         handover_timeout: float,
     ) -> None:
         self._raft = raft
-        raft.register_handler("checkpoint", self.on_report)
+        raft.register_handler("checkpoint", self.on_hash_report)
         self._machine, self._store, self._proposals, self._clock = machine, store, proposals, clock
         self._every, self._handover_timeout = every, handover_timeout
         self._own_hashes: dict[int, str] = {}
@@ -100,7 +109,9 @@ class Checkpointer:
     # --- every node ---------------------------------------------------------------------------------------------------
 
     def on_applied(self, applied: Applied) -> None:
-        """Compare this node's hash with any checkpoint in the entry, and report its own hash if one is due."""
+        """Compare this node's state hash with any checkpoint in the ``applied`` entry, and report the node's hash
+        to the leader if a report is due.
+        """
         for note in applied.notes:
             if isinstance(note, CheckpointItem):
                 self._compare_with_checkpoint(note)
@@ -110,48 +121,55 @@ class Checkpointer:
             self._wanted = self._wanted or _had_internal_error(applied)
             self._send_report()
 
-    def on_report(self, peer: str, message: Mapping[str, Any]) -> None:
-        """Record the hash that a peer computed."""
+    def on_hash_report(self, peer: str, message: Mapping[str, Any]) -> None:
+        """Record the state hash that ``peer`` has reported for a log index."""
         hashes = self._reports.setdefault(peer, {})
         hashes[message["index"]] = message["hash"]
         _drop_oldest_hashes(hashes)
-        if self._last_checkpoint_index < message["index"] <= self._machine.position.index and not self._has_hash_from(
-            message["index"]
-        ):
+        if self._last_checkpoint_index < message[
+            "index"
+        ] <= self._machine.position.index and not self._has_own_hash_since(message["index"]):
             self._wanted = True  # the peer saw a reason to compare that this node did not see
         self._evaluate_reports()
 
-    async def compare_and_stop(self, report: str) -> None:
-        """Ask the others to compare states, because replaying this node's log gives another result than it stores.
+    async def compare_hashes_and_exit(self, report: str) -> None:
+        """Ask the other nodes to compare state hashes, and then end the process.
 
-        Only the others can tell which of the two is right. If the stored state differs from theirs, the next checkpoint
-        stops this node and marks its store. Otherwise, or if there is no answer in time, the node stops without a mark
-        and may start on this state again: then the replay is wrong, probably on every node, and marks would leave no
-        node to recover from.
+        Call this when replaying this node's log gives another state than the node has stored.
+
+        Only the other nodes can tell whether the replay or the stored state is right. If the stored state differs from
+        theirs, the next checkpoint stops this node and marks its store as diverged. Otherwise, or if there is no answer
+        in time, the node stops without that mark and may start on the same state again. In that case the replay is
+        wrong, probably on every node, and marking every store would leave no node to recover from.
         """
         index = self._machine.position.index
-        _log.error("replay contradicts the state", at=index, report=report, next=RUNBOOK)
+        _log.error("replay contradicts the state", at=index, report=report, next=TROUBLESHOOTING_LINK)
         self._own_hashes[index], self._wanted = self._machine.cluster_hash, True
-        until = self._clock.monotonic() + DOUBT_SECONDS
+        until = self._clock.monotonic() + COMPARISON_TIMEOUT_SECONDS
         while self._last_checkpoint_index < index and self._clock.monotonic() < until:
             self.tick()
-            await self._clock.sleep(MARK_SECONDS / 4)
+            await self._clock.sleep(HASH_REQUEST_INTERVAL_SECONDS / 4)
         self._stop_if_diverged()
         reason = "replaying the log does not give what is stored"
         is_shared = self._last_checkpoint_index >= index
-        exits.exit_fatally(ExitCode.DIVERGED, reason, at=index, others_agree=is_shared, report=report, next=RUNBOOK)
+        exits.exit_fatally(
+            ExitCode.DIVERGED, reason, at=index, others_agree=is_shared, report=report, next=TROUBLESHOOTING_LINK
+        )
 
     def on_role(self, role: Role) -> None:
-        """React to a change of this node's role. Reports are kept, since they are about committed entries."""
+        """React to a change of this node's Raft role.
+
+        The collected hash reports are kept, since they concern committed entries.
+        """
         self._disputed_since, self._marked_for = None, frozenset()
         if role is not Role.LEADER:
             self._proposals.drop_notes()
             self._stop_if_diverged()
 
     def tick(self) -> None:
-        """Repeat hash reports that no checkpoint covers yet.
+        """Send this node's newest hash report again if no checkpoint covers it yet.
 
-        On the leader, also write the checkpoints that are possible.
+        On the leader, also write a checkpoint if a majority has reported the same hash.
         """
         if self._pending_divergence is not None and self._clock.monotonic() >= self._pending_divergence[1]:
             self._stop_if_diverged()
@@ -160,7 +178,9 @@ class Checkpointer:
 
     @property
     def halted(self) -> str | None:
-        """Why this node may accept nothing because the nodes disagree on the state, or None if they do not."""
+        """Return the reason why writes are halted because the nodes disagree on the state, or None if they do not
+        disagree.
+        """
         halt = self._store.halt
         if halt is not None:
             return f"no majority agrees on the state at index {halt.at}, by the reports of {', '.join(halt.nodes)}"
@@ -190,13 +210,13 @@ class Checkpointer:
     def _last_checkpoint_index(self) -> int:
         return 0 if self._store.checkpoint is None else self._store.checkpoint.at
 
-    def _has_hash_from(self, index: int) -> bool:
+    def _has_own_hash_since(self, index: int) -> bool:
         """Return whether this node has computed a hash at ``index`` or later that no checkpoint covers yet."""
         return max(self._own_hashes, default=0) >= index
 
     def _compare_with_checkpoint(self, note: CheckpointItem) -> None:
         if not note.cluster_hash:
-            _log.error("no majority agrees on the state", at=note.at, nodes=note.nodes, next=RUNBOOK)
+            _log.error("no majority agrees on the state", at=note.at, nodes=note.nodes, next=TROUBLESHOOTING_LINK)
             self._proposals.refuse_queued(self.halted or "", Code.HALTED)
             return
         ours = self._own_hashes.get(note.at, note.cluster_hash)
@@ -216,13 +236,16 @@ class Checkpointer:
     # --- the leader ---------------------------------------------------------------------------------------------------
 
     def _evaluate_reports(self) -> None:
-        """On the leader, write a checkpoint for the newest index with a majority, or record that there is none."""
+        """On the leader, write a checkpoint for the newest log index at which a majority has reported the same hash.
+
+        If the reports conflict and no hash has a majority, record the disagreement.
+        """
         if self._raft.role is not Role.LEADER or self._raft.suspended is not None:
             return
         open_at = {index for hashes in (self._own_hashes, *self._reports.values()) for index in hashes}
         disputed = None
         for index in sorted((index for index in open_at if index > self._last_checkpoint_index), reverse=True):
-            votes = self._hashes_at(index)
+            votes = self._collect_hashes_at(index)
             majority_hash = find_majority_hash(votes, len(self._members))
             if majority_hash is not None:
                 self._disputed_since = None
@@ -230,9 +253,9 @@ class Checkpointer:
             if disputed is None and len(set(votes.values())) > 1:
                 disputed = (index, votes)
         self._track_disagreement(disputed)
-        self._append_mark_if_needed()
+        self._append_hash_request_if_needed()
 
-    def _hashes_at(self, index: int) -> dict[str, str]:
+    def _collect_hashes_at(self, index: int) -> dict[str, str]:
         hashes = {**self._reports, self._raft.me: self._own_hashes}
         return {node: hashes[node][index] for node in self._members if index in hashes.get(node, {})}
 
@@ -261,19 +284,25 @@ class Checkpointer:
             _log.error("the nodes report different states", at=index, votes=dict(votes))
             self._proposals.refuse_queued(self.halted or "", Code.HALTED)
         waited = self._clock.monotonic() - self._disputed_since
-        if self._store.halt is None and (len(votes) == len(self._members) or waited >= DISPUTE_SECONDS):
+        if self._store.halt is None and (len(votes) == len(self._members) or waited >= DISPUTE_TIMEOUT_SECONDS):
             self._append_note(CheckpointItem(index, "", tuple(sorted(votes))))
 
-    def _append_mark_if_needed(self) -> None:
-        """Append a mark to the log if needed, which makes all nodes report their hashes.
+    def _append_hash_request_if_needed(self) -> None:
+        """Append a hash request to the log if a comparison is needed.
 
-        One is needed when a node saw a reason to compare, and when writes are halted and a node has returned that may
-        settle the disagreement.
+        The request makes all nodes report their state hashes.
+
+        A comparison is needed when a node has seen a reason for it. It is also needed when writes are halted by a
+        disagreement, and a node that may settle the disagreement has become reachable again.
         """
         reachable = frozenset(peer.id for peer in self._raft.peers() if peer.reachable)
         self._marked_for &= reachable
         wanted = self._wanted or (self.halted is not None and not reachable <= self._marked_for)
-        if wanted and not self._in_flight and self._clock.monotonic() - self._marked_at >= MARK_SECONDS:
+        if (
+            wanted
+            and not self._in_flight
+            and self._clock.monotonic() - self._marked_at >= HASH_REQUEST_INTERVAL_SECONDS
+        ):
             self._marked_at, self._marked_for, self._wanted = self._clock.monotonic(), reachable, False
             self._append_note(HashRequestItem())
 
@@ -298,7 +327,10 @@ class Checkpointer:
 
 
 def exit_if_diverged(store: Store) -> None:
-    """End the process if the store's state is known to be wrong. This holds at every start until it is replaced."""
+    """End the process if the store is marked as having diverged from the majority's state.
+
+    The mark stops the node at every start, until the state is replaced.
+    """
     divergence = store.divergence
     if divergence is not None:
         exits.exit_fatally(
@@ -308,7 +340,7 @@ def exit_if_diverged(store: Store) -> None:
             at=divergence.at,
             ours=divergence.ours,
             agreed=divergence.agreed,
-            next=RUNBOOK,
+            next=TROUBLESHOOTING_LINK,
         )
 
 
@@ -317,5 +349,5 @@ def _had_internal_error(applied: Applied) -> bool:
 
 
 def _drop_oldest_hashes(hashes: dict[int, str]) -> None:
-    for index in sorted(hashes)[:-KEPT]:
+    for index in sorted(hashes)[:-REMEMBERED_HASHES_MAX]:
         del hashes[index]

@@ -1,15 +1,14 @@
-"""Reconstructs the state of one project after an earlier log entry.
+"""Reconstructs the state that one project had after an earlier log entry.
 
-It runs as a process of its own (`python -m cluster.integrity.earlier_state`).
+The module runs as a process of its own (`python -m cluster.integrity.earlier_state`). It begins with the nearest state
+that the history keeps (cluster/storage/history.py), and applies the later entries again. Guards read only the project
+itself and the registry that all projects share, so proposals for other projects are left out, and the work depends
+little on the number of projects. A restored cluster continues the log of an earlier cluster, so each entry is applied
+under the id of the cluster that wrote it.
 
-It begins with the nearest state that is kept (cluster/storage/history.py) and judges the entries after it again. Guards
-read only the project itself and what all projects share, so proposals for other projects are left out, and the work
-depends little on the number of projects. A restored cluster continues the log of another one, and judges each entry
-under the id that was its cluster's.
-
-The node sends length-prefixed frames: the query; the entries that are newer than the history, in lists that end with an
-empty one; and the ledger entries of the keys that this process then asks for. Every query waits for the start of this
-process, so it imports little.
+The node sends this process length-prefixed frames, in this order: the query; lists of the entries that are newer than
+the history, followed by an empty list; and the ledger entries of the idempotency keys that this process then asks for.
+Every query waits for this process to start, so the module imports little.
 """
 
 from __future__ import annotations
@@ -40,27 +39,32 @@ from swoosh.reducer import Place
 from swoosh.restore import RESTORE_INDEX_GAP, RESTORED_RECORD_NAME
 from swoosh.state import Project, Row
 
-TOO_OLD = "it is older than what is kept"
+TOO_OLD_REASON = "it is older than what is kept"
 NICENESS = 10
-"""This process runs at a lower priority than the node."""
+"""The process that reconstructs an earlier state raises its nice value by this much, so that it runs at a lower
+priority than the node.
+"""
 
 
 class AncestorCluster(msgspec.Struct, frozen=True):
-    """A cluster from which this one was restored, and the index of its last log entry in the restored state."""
+    """Identifies a cluster from which the current cluster was restored.
+
+    ``last`` is the index of that cluster's last log entry in the restored state.
+    """
 
     cluster_id: str
     last: int
 
 
 class PastStateQuery(msgspec.Struct, frozen=True):
-    """A request for the state of ``project`` at an earlier position in the log.
+    """Asks for the state of ``project`` at an earlier position in the log.
 
     The position is the last entry up to ``upto.index`` whose timestamp is not later than ``upto.stamp_us``.
 
-    With ``since``, an earlier position, the result also lists what changed after it. It stops early, at an entry with
-    which there are ``steps_max`` steps or more.
+    If ``since`` gives a still earlier position, the result also lists the steps after that position. The replay then
+    stops early, at the first entry that brings the number of listed steps to ``steps_max`` or more.
 
-    ``earlier`` has the clusters that this one was restored from, the latest first.
+    ``earlier`` lists the clusters from which the current cluster was restored, the latest first.
     """
 
     directory: str
@@ -71,17 +75,20 @@ class PastStateQuery(msgspec.Struct, frozen=True):
     steps_max: int = 0
     earlier: tuple[AncestorCluster, ...] = ()
 
-    def cluster_id_at(self, index: int) -> str:
+    def get_cluster_id_at(self, index: int) -> str:
         """Return the id of the cluster that wrote the log entry at this index."""
         return next((each.cluster_id for each in reversed(self.earlier) if index <= each.last), self.cluster_id)
 
-    def next_index(self, index: int) -> int:
-        """Return the index of the entry that follows ``index``. A restore leaves out some indexes."""
+    def get_next_index(self, index: int) -> int:
+        """Return the index of the log entry that follows ``index``.
+
+        The result is not always ``index + 1``, because the restore of a cluster skips some indexes.
+        """
         return index + (RESTORE_INDEX_GAP if any(index == each.last for each in self.earlier) else 1)
 
 
 class ReplayedStep(msgspec.Struct, frozen=True):
-    """An accepted transition: who proposed it, and what it changed."""
+    """Describes an accepted transition that was replayed: who proposed it, and which fields it changed."""
 
     index: int
     seq: int
@@ -93,9 +100,9 @@ class ReplayedStep(msgspec.Struct, frozen=True):
 
 
 class ReconstructedState(msgspec.Struct, frozen=True, tag="Earlier"):
-    """A project's earlier state, with its position in the log and the ``steps`` that led to it.
+    """Holds a project's earlier state, with its position in the log and the ``steps`` that led to it.
 
-    ``rows`` is empty if the project did not exist yet.
+    ``rows`` is empty if the project did not exist yet at that position.
     """
 
     at: LogMark
@@ -104,24 +111,28 @@ class ReconstructedState(msgspec.Struct, frozen=True, tag="Earlier"):
 
 
 class StateNotKept(msgspec.Struct, frozen=True, tag="NotKept"):
-    """The reason why an earlier state cannot be shown."""
+    """Holds the reason why an earlier state of a project cannot be shown."""
 
     reason: str
 
 
 PastStateResult = ReconstructedState | StateNotKept
 LedgerKey = tuple[str, str]
-"""A project and an idempotency key."""
+"""Identifies an entry of the idempotency ledger by its project and its idempotency key."""
 LedgerRow = tuple[str, str, bytes]
-"""What the ledger has under a key."""
+"""Holds a project's id, an idempotency key, and the encoded ledger entry that is stored under them."""
 FilteredEntry = tuple[int, int, LogEntry]
-"""The index and term of a log entry, and those of its items that concern the requested project."""
+"""Holds the index and term of a log entry, and the entry with only the items that concern the requested project."""
 ReplayEvent = FilteredEntry | HistoryPart
-"""An entry, or the restore of a cluster, with the part that begins with it."""
+"""Stands for one event of a replay: a log entry, or the restore of a cluster, which is represented by the history
+part that begins with the restore.
+"""
 
 
-class _ProposalNames(msgspec.Struct):
-    """The project and the idempotency key of a proposal, which are the only fields needed to filter it."""
+class _ProposalProjectAndKey(msgspec.Struct):
+    """Holds the project and the idempotency key of a proposal, which are the only fields needed to filter proposals
+    for a replay.
+    """
 
     project: str = DEFAULT_PROJECT
     idem_key: str = ""
@@ -132,11 +143,15 @@ def main() -> int:
     exit_when_parent_dies()
     os.nice(NICENESS)
     frames, output = history.read_frames(sys.stdin.buffer.read), sys.stdout.buffer
-    _send_frame(output, answer_query(_receive_frame(frames, PastStateQuery), frames, output, packaged_chart()))
+    _send_frame(
+        output, reconstruct_past_state(_receive_frame(frames, PastStateQuery), frames, output, packaged_chart())
+    )
     return 0
 
 
-def answer_query(query: PastStateQuery, frames: Iterator[bytes], output: IO[bytes], chart: Chart) -> PastStateResult:
+def reconstruct_past_state(
+    query: PastStateQuery, frames: Iterator[bytes], output: IO[bytes], chart: Chart
+) -> PastStateResult:
     """Reconstruct the state that a query asks for.
 
     ``frames`` yields the further frames from the node, and requests to the node are written to ``output``.
@@ -145,16 +160,21 @@ def answer_query(query: PastStateQuery, frames: Iterator[bytes], output: IO[byte
         newer = list(_receive_newer_entries(frames))  # read all, or the node would write to a process that has ended
         parts = _select_history_parts(query)
         if not parts:
-            return StateNotKept(TOO_OLD)
-        events, at = _collect_events(query, parts, newer)
+            return StateNotKept(TOO_OLD_REASON)
+        events, at = _collect_replay_events(query, parts, newer)
         _send_frame(
             output,
-            [key for event in events if not isinstance(event, HistoryPart) for key in _keys_in_batches(event[2])],
+            [
+                key
+                for event in events
+                if not isinstance(event, HistoryPart)
+                for key in _iter_batch_idempotency_keys(event[2])
+            ],
         )
         ledger = _receive_frame(frames, list[LedgerRow])
         return _replay_events(query, parts[0], events, at, ledger, chart)
     except FileNotFoundError:
-        return StateNotKept(TOO_OLD)  # it was removed by now
+        return StateNotKept(TOO_OLD_REASON)  # it was removed by now
     except (CorruptDataError, ChartError) as error:
         return StateNotKept(str(error))
 
@@ -163,22 +183,26 @@ def _select_history_parts(query: PastStateQuery) -> list[HistoryPart]:
     """Return the part of the history in which the replay for a query starts, and all later parts."""
     first = query.since or query.upto
     parts = History(Path(query.directory)).parts()
-    begun = sum(_includes_entry(first, part.begin) for part in parts)
+    begun = sum(_is_entry_within_position(first, part.begin) for part in parts)
     return parts[begun - 1 :] if begun else []
 
 
-def _includes_entry(place: LogMark, entry: LogMark) -> bool:
-    """Return whether an entry is at or before a position. For a position given as a time, the index is only a bound."""
+def _is_entry_within_position(place: LogMark, entry: LogMark) -> bool:
+    """Return whether ``entry`` is at or before the log position ``place``, by both its index and its timestamp.
+
+    For a position that was given as a time, the index of ``place`` is only an upper bound.
+    """
     return entry.index <= place.index and entry.stamp_us <= place.stamp_us
 
 
-def _collect_events(
+def _collect_replay_events(
     query: PastStateQuery, parts: list[HistoryPart], newer: list[HistoryEntry]
 ) -> tuple[list[ReplayEvent], LogMark]:
-    """Collect the events that concern the project up to the requested position, and that position's last entry.
+    """Collect the log events that concern the query's project, up to the requested position.
 
-    Raises:
-        CorruptDataError: entries are missing or damaged.
+    Return them with the mark of the last entry at that position.
+
+    Raise ``CorruptDataError`` if entries are missing or damaged.
     """
     events, at, about = list[ReplayEvent](), parts[0].begin, frozenset((query.project, CLUSTER))
     for place, event in _iterate_log(query, parts, newer):
@@ -186,34 +210,35 @@ def _collect_events(
             break
         if place.index <= at.index:
             continue  # the node sent it, but the history has it by now
-        if place.index != query.next_index(at.index):
-            raise CorruptDataError(f"entry {query.next_index(at.index)} is not kept")
+        if place.index != query.get_next_index(at.index):
+            raise CorruptDataError(f"entry {query.get_next_index(at.index)} is not kept")
         following = LogMark(place.index, max(at.stamp_us, place.stamp_us))
-        if not _includes_entry(query.upto, following):
+        if not _is_entry_within_position(query.upto, following):
             break
         at = following
         if isinstance(event, HistoryPart):
             events.append(event)
-        elif event is not None and (items := tuple(_filter_items(event[2].items, about))):
+        elif event is not None and (items := tuple(_filter_items_by_project(event[2].items, about))):
             events.append((*event[:2], event[2]._replace(items=items)))
     else:
         if at.index < query.upto.index:
-            raise CorruptDataError(f"entry {query.next_index(at.index)} is not kept")
+            raise CorruptDataError(f"entry {query.get_next_index(at.index)} is not kept")
     return events, at
 
 
 def _iterate_log(
     query: PastStateQuery, parts: list[HistoryPart], newer: list[HistoryEntry]
 ) -> Iterator[tuple[LogMark, ReplayEvent | None]]:
-    """Yield every log entry with its position.
+    """Yield every log entry in the history ``parts`` and then in ``newer``, each with its position.
 
-    For the first entry of a restored cluster, which is not stored, yield the part that holds the state after it.
+    The first entry of a restored cluster is not stored. In its place, yield the history part that holds the state after
+    that entry.
     """
-    firsts = [query.next_index(each.last) for each in query.earlier]
+    firsts = [query.get_next_index(each.last) for each in query.earlier]
     for part in parts:
         if part.begin.index in firsts:
             yield part.begin, part
-        yield from map(_decode_entry, history.read_entries(part))
+        yield from map(_decode_entry, history.read_part_entries(part))
     yield from map(_decode_entry, newer)
 
 
@@ -230,15 +255,15 @@ def _receive_newer_entries(frames: Iterator[bytes]) -> Iterator[HistoryEntry]:
         yield from entries
 
 
-def _filter_items(items: Iterable[Item | Note], about: frozenset[str]) -> Iterator[Item]:
+def _filter_items_by_project(items: Iterable[Item | Note], about: frozenset[str]) -> Iterator[Item]:
     """Yield the facts among the items, and the proposals that concern one of the projects in ``about``."""
     for item in items:
         match item:
             case ProposalItem():
-                if _decode_names(item).project in about:
+                if _decode_project_and_key(item).project in about:
                     yield item
             case SignedBatchItem(proposals=proposals):
-                chosen = tuple(each for each in proposals if _decode_names(each).project in about)
+                chosen = tuple(each for each in proposals if _decode_project_and_key(each).project in about)
                 if chosen:
                     yield item._replace(proposals=chosen)
             case FactItem():
@@ -247,26 +272,28 @@ def _filter_items(items: Iterable[Item | Note], about: frozenset[str]) -> Iterat
                 pass  # notes change no project
 
 
-def _keys_in_batches(entry: LogEntry) -> Iterator[LedgerKey]:
-    """Yield the idempotency keys in an entry's batches, because they may repeat an earlier operation.
+def _iter_batch_idempotency_keys(entry: LogEntry) -> Iterator[LedgerKey]:
+    """Yield the project and idempotency key of each proposal in a log entry's batches, because such a proposal may
+    repeat an earlier operation.
 
     A single proposal enters the log only if it changes something, but a batch enters as a whole.
     """
     batches = (item for item in entry.items if isinstance(item, SignedBatchItem))
-    for named in (_decode_names(each) for batch in batches for each in batch.proposals):
+    for named in (_decode_project_and_key(each) for batch in batches for each in batch.proposals):
         yield named.project, named.idem_key
 
 
-def _decode_names(item: ProposalItem) -> _ProposalNames:
-    return msgspec.json.decode(item.sent, type=_ProposalNames)
+def _decode_project_and_key(item: ProposalItem) -> _ProposalProjectAndKey:
+    return msgspec.json.decode(item.sent, type=_ProposalProjectAndKey)
 
 
 def _load_initial_state(part: HistoryPart, project: str, ledger: list[LedgerRow]) -> MemorySource:
-    """Load the state with which a part begins, as far as it matters to a project.
+    """Load the state with which the history ``part`` begins, limited to ``project`` and the data that all projects
+    share.
 
-    ``ledger`` may also have later entries, which are left out.
+    Rows of ``ledger`` that were written after that state are left out.
     """
-    opening, rows = history.read_state(part, frozenset((project, CLUSTER)))
+    opening, rows = history.read_part_state(part, frozenset((project, CLUSTER)))
     source = MemorySource((), opening.position)
     decoded = ((name, key, idempotency.decode_ledger_entry(row)) for name, key, row in ledger)
     earlier = tuple(each for each in decoded if each[2].index <= opening.position.index)
@@ -283,24 +310,28 @@ def _replay_events(
     ledger: list[LedgerRow],
     chart: Chart,
 ) -> ReconstructedState:
-    """Apply the events to the state with which ``begin`` starts. ``at`` is the position that they lead to."""
+    """Apply ``events`` to the state with which the history part ``begin`` starts, and return the project's
+    resulting state. ``at`` is the log position that the events lead to.
+    """
 
     def start_replay(part: HistoryPart) -> LogReplay:
-        return LogReplay(chart, query.cluster_id_at(part.begin.index), _load_initial_state(part, query.project, ledger))
+        return LogReplay(
+            chart, query.get_cluster_id_at(part.begin.index), _load_initial_state(part, query.project, ledger)
+        )
 
     replay, steps = start_replay(begin), list[ReplayedStep]()
     for event in events:
         place = event.begin if isinstance(event, HistoryPart) else LogMark(event[0], event[2].stamp_us)
-        is_asked = query.since is not None and not _includes_entry(query.since, place)
+        is_asked = query.since is not None and not _is_entry_within_position(query.since, place)
         if isinstance(event, HistoryPart):
             before = replay.machine.project(query.project)
             replay = start_replay(event)
             if is_asked:
-                steps += _explain_restore(before, replay.machine.project(query.project), place.index)
+                steps += _iter_restore_steps(before, replay.machine.project(query.project), place.index)
         else:
             index, term, entry = event
             if is_asked:
-                steps += _explain_entry(replay.machine, Place(index, term, entry.stamp_us), entry, query.project)
+                steps += _iter_entry_steps(replay.machine, Place(index, term, entry.stamp_us), entry, query.project)
             replay.apply(index, term, log_entry.encode(entry))
         if query.since is not None and len(steps) >= query.steps_max:
             at = place
@@ -309,7 +340,7 @@ def _replay_events(
     return ReconstructedState(at, [] if project is None else list(state.iter_changed_rows(None, project)), steps)
 
 
-def _explain_entry(machine: Machine, place: Place, entry: LogEntry, project: str) -> Iterator[ReplayedStep]:
+def _iter_entry_steps(machine: Machine, place: Place, entry: LogEntry, project: str) -> Iterator[ReplayedStep]:
     """Yield the steps by which a log entry will change a project, without applying the entry."""
     layer = machine.pending.open_overlay()
     outcomes = layer.attach_field_changes(
@@ -322,7 +353,7 @@ def _explain_entry(machine: Machine, place: Place, entry: LogEntry, project: str
             yield ReplayedStep(record.index, record.seq, record.transition_name, *who)
 
 
-def _explain_restore(before: Project | None, after: Project | None, index: int) -> Iterator[ReplayedStep]:
+def _iter_restore_steps(before: Project | None, after: Project | None, index: int) -> Iterator[ReplayedStep]:
     """Yield the step by which the restore of a cluster changed a project. Only ``@cluster`` has such a step."""
     if before is not None and after is not None and before.seq != after.seq:
         last = after.regions.hlc_last

@@ -1,8 +1,9 @@
 """Finds the first log entry after which two copies of a cluster's state differ.
 
-Every record names the hash of the one before it. So if the n-th records of a project are equal, all earlier ones are
-too, and a binary search finds the first that differs. Of a project that is the same on both sides, only its head is
-read. Only records that both sides still keep can be compared, and the result says where that matters.
+Every record names the hash of the previous record. So if the n-th records of a project are equal in both copies, all
+earlier records are equal too, and a binary search finds the first record that differs. If a project is the same in both
+copies, only its head is read. Only records that both copies still keep can be compared, and the result says where that
+limits the comparison.
 """
 
 from __future__ import annotations
@@ -18,34 +19,41 @@ RecordFields = dict[str, Any]
 
 
 class ProjectHead(NamedTuple):
-    """The sequence number and the hash of a project's newest record, and the hash of its state."""
+    """Holds the sequence number and the hash of a project's newest record, and the hash of the project's state."""
 
     seq: int
     record_hash: str
     state_hash: str
 
 
-NO_HEAD = ProjectHead(0, "", "")
+EMPTY_PROJECT_HEAD = ProjectHead(0, "", "")
 
 
 class StateCopy(Protocol):
-    """One of the two copies of the state that are compared: a running node, or a store on disk."""
+    """Reads one of the two copies of a cluster's state that are compared.
+
+    The copy is in a running node, or in a store on disk.
+    """
 
     async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
-        """Return the index of the last applied entry, and the head of every project at that entry or later."""
+        """Return the index of the last applied log entry, and the head of every project as of that entry or a later
+        entry.
+        """
         ...
 
     async def first_seq(self, project: str) -> int:
-        """Return the number of a project's oldest record that is not removed."""
+        """Return the sequence number of the project's oldest record that has not been removed."""
         ...
 
     async def record(self, project: str, seq: int) -> RecordFields | None:
-        """Return the n-th record of a project, or None."""
+        """Return the fields of the project's record with the sequence number ``seq``, or None if this copy lacks
+        the record.
+        """
         ...
 
 
-class StoredCopy:
-    """The copy of the state in a store that no node is running on."""
+class StoredStateCopy:
+    """Reads the copy of a cluster's state from a store on which no node is running."""
 
     def __init__(self, store: Store) -> None:
         self.store = store
@@ -56,7 +64,7 @@ class StoredCopy:
         return self.store.position().index, ends
 
     async def first_seq(self, project: str) -> int:
-        return self.store.first_seq(project)
+        return self.store.read_first_stored_seq(project)
 
     async def record(self, project: str, seq: int) -> RecordFields | None:
         data = self.store.record(project, seq)
@@ -64,10 +72,11 @@ class StoredCopy:
 
 
 class RecordDifference(NamedTuple):
-    """The first records of a project that differ between two copies of the state.
+    """Holds the first pair of a project's records that differ between two copies of the state.
 
-    A record is None if that copy accepted nothing there. If both are None, the states differ although all records are
-    equal. With ``may_be_earlier``, one copy has removed the records before these.
+    An item of ``records`` is None if that copy has no record with the sequence number ``seq``. If both items are None,
+    the states differ although all records are equal. ``may_be_earlier`` is true if one copy has removed the preceding
+    records, so that the first difference may be among them.
     """
 
     entry: int
@@ -78,9 +87,10 @@ class RecordDifference(NamedTuple):
 
 
 class CopyComparison(NamedTuple):
-    """The result of comparing two copies of the state up to the log entry ``upto``.
+    """Holds the result of comparing two copies of a cluster's state up to the log index ``upto``.
 
-    ``not_compared`` lists the projects of which one copy has removed all records that the other has.
+    ``not_compared`` lists the projects that could not be compared, because one copy has removed all records that the
+    other copy has.
     """
 
     upto: int
@@ -88,26 +98,29 @@ class CopyComparison(NamedTuple):
     not_compared: tuple[str, ...] = ()
 
 
-async def compare_copies(one: StateCopy, other: StateCopy) -> CopyComparison:
+async def compare_state_copies(one: StateCopy, other: StateCopy) -> CopyComparison:
     """Find the first difference between two copies of the state, as far as both have applied the log."""
     (applied, ends), (others_applied, others_ends) = await one.read_heads(), await other.read_heads()
     upto, differences = min(applied, others_applied), list[RecordDifference]()
     for project in sorted({*ends, *others_ends}):
-        end, others_end = ends.get(project, NO_HEAD), others_ends.get(project, NO_HEAD)
+        end, others_end = ends.get(project, EMPTY_PROJECT_HEAD), others_ends.get(project, EMPTY_PROJECT_HEAD)
         if end != others_end:
             differences.append(await _find_first_difference(project, min(end.seq, others_end.seq), one, other))
-    first = min((each for each in differences if each.entry <= upto), default=None, key=_entry_index)
+    first = min((each for each in differences if each.entry <= upto), default=None, key=_get_entry_index)
     return CopyComparison(
         upto, first, tuple(each.project for each in differences if each.may_be_earlier and each.entry > upto)
     )
 
 
-def _entry_index(difference: RecordDifference) -> int:
+def _get_entry_index(difference: RecordDifference) -> int:
     return difference.entry
 
 
 async def _find_first_difference(project: str, both_have: int, one: StateCopy, other: StateCopy) -> RecordDifference:
-    """Find by binary search the first record of a project that differs. Both copies have reached ``both_have``."""
+    """Find by binary search the first record of ``project`` that differs between two copies of the state.
+
+    ``both_have`` is the highest sequence number that both copies have reached.
+    """
 
     async def read_both(seq: int) -> tuple[RecordFields | None, RecordFields | None]:
         return await one.record(project, seq), await other.record(project, seq)

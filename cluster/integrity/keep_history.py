@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.integrity.stored import first_log_index, read_log
+from cluster.integrity.stored import read_first_log_index, read_log
 from cluster.storage import kv
 from cluster.storage.history import History, HistoryLimits
 from cluster.storage.kv import KeyValue
@@ -13,15 +13,17 @@ from swoosh import observed_time
 
 
 def update_history(directory: Path, limits: HistoryLimits | None, target: KeyValue, base: KeyValue | None) -> None:
-    """Add the log entries up to the state in ``target`` to the history, and prune it to the limits if any are given.
+    """Add the log entries up to the state in the snapshot ``target`` to the history in ``directory``.
 
-    If entries before them are missing, because the node fetched a snapshot or had no history yet, a new part begins:
-    with the state in ``base``, if the log reaches back to it, else with that in ``target``.
+    Then prune the history to ``limits``, if they are given.
 
-    Raises:
-        OSError: something cannot be written. What was kept before stays.
+    A new part of the history begins if earlier entries are missing, because the node has installed a snapshot or had no
+    history yet. The new part starts with the state in ``base`` if the log reaches back to that state, and otherwise
+    with the state in ``target``.
+
+    Raise ``OSError`` if something cannot be written. The existing history is then kept.
     """
-    history, store, first = History(directory), Store(target), first_log_index(target)
+    history, store, first = History(directory), Store(target), read_first_log_index(target)
     parts, upto = history.parts(), store.position()
     if not parts or first > parts[-1].end.index + 1:
         earlier = None if base is None else Store(base)
@@ -34,12 +36,15 @@ def update_history(directory: Path, limits: HistoryLimits | None, target: KeyVal
             history.start_part(store)
     finally:  # on a full disk, too
         if limits is not None:
-            room = sum(part.size for part in history.parts()) + kv.free_bytes(directory)
+            room = sum(part.size for part in history.parts()) + kv.measure_free_bytes(directory)
             history.prune(min(limits.size, room // 2), _find_expiry_us(store, limits.age_us))
 
 
 def _find_expiry_us(store: Store, age_us: int) -> int:
-    """Return the time before which entries are too old. Gaps in the log's time count as they do for retention."""
+    """Return the timestamp before which history entries are older than ``age_us``.
+
+    Gaps in the log's time are treated as they are for the retention period of records.
+    """
     if store.observed_time is None:
         return store.position().stamp_us - age_us
-    return observed_time.find_expiry(store.observed_time, age_us // 1000).before_ms * 1000
+    return observed_time.compute_retention_cutoff(store.observed_time, age_us // 1000).before_ms * 1000

@@ -1,7 +1,8 @@
-"""Rebuilds a machine from a state and the log entries after it.
+"""Rebuilds a state machine from a stored state and the log entries after that state.
 
-All replays use this module: `swoosh verify`, the check of new snapshots, earlier states, and the restore of a cluster.
-The state may be a genesis, a store, a snapshot or a part of the history. It is only read.
+All replays use this module: `swoosh verify`, the check of new snapshots, the reconstruction of earlier states, and the
+restore of a cluster. The starting state may be a genesis, a store, a snapshot or a part of the history. It is never
+modified.
 """
 
 from __future__ import annotations
@@ -27,8 +28,7 @@ class LogReplay:
     def apply(self, index: int, term: int, data: bytes | None) -> Applied:
         """Apply the next log entry, and return what it has changed.
 
-        Raises:
-            ChartError: this build lacks the chart that must judge it.
+        Raise ``ChartError`` if this build lacks the statechart version with which the entry must be applied.
         """
         applied = self.machine.apply(index, term, data)
         self._ledger.update({(project_id, key): entry for project_id, key, entry in applied.ledger})

@@ -1,7 +1,7 @@
 """Replays a log from the genesis or an earlier snapshot, and compares the result with what is stored.
 
-Records must be the same, byte for byte, and so must the cluster hash. In an audit, every signer must also have been
-registered at that point in the log.
+The replayed records must equal the stored records byte for byte, and the cluster hashes must be equal too. In an audit,
+every signer must also have been registered when its entry was appended.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from cluster.integrity.checkpoints import is_hash_report_due
-from cluster.integrity.stored import Finding, StoreUnderCheck, decode_object, read_log, shorten_value
+from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck, decode_json_object, read_log, shorten_value
 from cluster.storage.history import HistoryEntry
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
@@ -23,7 +23,7 @@ from swoosh.outcome import Refused
 
 def find_replay_differences(
     subject: StoreUnderCheck, base: StateSource | None, *, audited: bool = False
-) -> list[Finding]:
+) -> list[IntegrityFinding]:
     """Replay the log from ``base`` or from the genesis, and return the first difference from the store.
 
     With ``audited``, also return a finding for each signer that was not registered.
@@ -34,7 +34,7 @@ def find_replay_differences(
     """
     replay, stored = subject.create_replay(base), subject.create_machine()
     replayed_hashes: dict[int, str] = {}
-    unregistered: list[Finding] = []
+    unregistered: list[IntegrityFinding] = []
     for entry in read_log(subject.store.kv, replay.machine.position.index + 1, stored.position.index):
         if audited:
             unregistered += _find_unregistered_signers(entry, replay.machine.registry)
@@ -48,10 +48,10 @@ def find_replay_differences(
     if ends[0] == ends[1]:
         return unregistered
     reason = f"replay ends at {ends[0]}, the store is at {ends[1]}"
-    return [*unregistered, Finding("replay", f"index {stored.position.index}", reason)]
+    return [*unregistered, IntegrityFinding("replay", f"index {stored.position.index}", reason)]
 
 
-def _find_unregistered_signers(entry: HistoryEntry, registry: SharedRegistry) -> Iterator[Finding]:
+def _find_unregistered_signers(entry: HistoryEntry, registry: SharedRegistry) -> Iterator[IntegrityFinding]:
     """Yield a finding for each signer in a log entry that was not registered, or was revoked, before that entry."""
     index, _, data = entry
     try:
@@ -69,10 +69,10 @@ def _find_unregistered_signers(entry: HistoryEntry, registry: SharedRegistry) ->
                 reason = f"{name} was {'revoked' if identity else 'not registered'} at this place in the log"
             else:
                 continue
-            yield Finding("signature", f"index {index} item {number}", reason)
+            yield IntegrityFinding("signature", f"index {index} item {number}", reason)
 
 
-def _compare_with_store(store: Store, applied: Applied) -> Finding | None:
+def _compare_with_store(store: Store, applied: Applied) -> IntegrityFinding | None:
     accepted = {(project_id, key) for project_id, key, _ in applied.ledger}
     for outcome in applied.outcomes:
         if isinstance(outcome, Refused) and (outcome.project, outcome.idem_key) not in accepted:
@@ -80,35 +80,35 @@ def _compare_with_store(store: Store, applied: Applied) -> Finding | None:
             if entry is not None and entry.index == applied.position.index:
                 place = f"{outcome.project} seq {entry.seq}, index {entry.index}"
                 reason = f"{outcome.code}: {'; '.join(outcome.reasons)}"
-                return Finding("replay", place, f"stored is that it was accepted, replay refuses it: {reason}")
+                return IntegrityFinding("replay", place, f"stored is that it was accepted, replay refuses it: {reason}")
     for (record, data), (decided, decided_data) in zip(applied.records, applied.decisions, strict=True):
         place = f"{record.project} seq {record.seq}, index {record.index}"
         stored_data = store.record(record.project, record.seq)
-        if stored_data is None and record.seq < store.first_seq(record.project):
+        if stored_data is None and record.seq < store.read_first_stored_seq(record.project):
             continue  # the cluster hash at the end covers it
         if stored_data != data:
-            return Finding("replay", place, f"WAL record: {_describe_differences(stored_data, data)}")
+            return IntegrityFinding("replay", place, f"WAL record: {_describe_differences(stored_data, data)}")
         stored_data = store.decision(decided.dr_id)
         if stored_data != decided_data:
-            return Finding(
+            return IntegrityFinding(
                 "replay", place, f"Decision Record {decided.dr_id}: {_describe_differences(stored_data, decided_data)}"
             )
     for seq, submitted in applied.submissions:
         place = f"{submitted.project} seq {seq}"
         stored_data, data = store.submission(submitted.project, seq), submission.encode(submitted)
-        if stored_data != data and seq >= store.first_seq(submitted.project):
-            return Finding("replay", place, f"submission record: {_describe_differences(stored_data, data)}")
+        if stored_data != data and seq >= store.read_first_stored_seq(submitted.project):
+            return IntegrityFinding("replay", place, f"submission record: {_describe_differences(stored_data, data)}")
     return None
 
 
-def _compare_with_checkpoints(replayed_hashes: Mapping[int, str], applied: Applied) -> Finding | None:
+def _compare_with_checkpoints(replayed_hashes: Mapping[int, str], applied: Applied) -> IntegrityFinding | None:
     """Return a finding if a checkpoint in this entry names another cluster hash than the replay gave."""
     for note in applied.notes:
         if isinstance(note, CheckpointItem) and note.cluster_hash:
             replayed = replayed_hashes.get(note.at, note.cluster_hash)
             if replayed != note.cluster_hash:
                 reason = f"{', '.join(note.nodes)} agreed on {note.cluster_hash}, replay gives {replayed}"
-                return Finding("replay", f"index {note.at}", reason)
+                return IntegrityFinding("replay", f"index {note.at}", reason)
     return None
 
 
@@ -116,7 +116,7 @@ def _describe_differences(stored_data: bytes | None, replayed_data: bytes) -> st
     """Describe the fields in which a stored JSON object differs from the one that the replay gave."""
     if stored_data is None:
         return "replay gives one, none is stored"
-    stored, replayed = decode_object(stored_data), decode_object(replayed_data)
+    stored, replayed = decode_json_object(stored_data), decode_json_object(replayed_data)
     names = [name for name in sorted({*stored, *replayed}) if stored.get(name) != replayed.get(name)]
     texts = [
         f"{name} is {shorten_value(stored.get(name))}, replay gives {shorten_value(replayed.get(name))}"

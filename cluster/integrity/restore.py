@@ -1,12 +1,12 @@
-"""Starts a new cluster with the state of an earlier one.
+"""Starts a new cluster with the state of an earlier cluster.
 
-The state comes from a backup, from a snapshot, or from the store that a lost cluster's node left. It is copied first,
-so the source is never written to. Votes, members, log and everything else that described one node are removed from the
-copy, and ``swoosh.restore`` adds the first entry of the new cluster. Each new node then gets a copy, with its own Raft
-term and vote, and a first snapshot. The history of log entries is copied too, so that earlier states can still be
-shown.
+The state comes from a backup, from a snapshot, or from the store that a lost cluster's node left. The state is copied
+first, so the source is never written to. Votes, members, the log and everything else that described one node are
+removed from the copy, and ``swoosh.restore`` adds the first entry of the new cluster. Each new node then gets a copy,
+with its own Raft term and vote, and a first snapshot. The history of log entries is copied too, so that earlier states
+can still be shown.
 
-So a restore never makes a voter of an old cluster, and its result is like that of `swoosh init`.
+So a restored node can never vote in the earlier cluster, and the result is like that of `swoosh init`.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from cluster.config import NodeConfig
 from cluster.integrity import stored, verify
 from cluster.integrity.keep_history import update_history
 from cluster.integrity.store_files import create_journal
-from cluster.raft.journal import decode_meta
+from cluster.raft.journal import decode_journal_meta
 from cluster.runtime.randomness import Entropy
 from cluster.storage import backup, kv, layout
-from cluster.storage.history import DIRECTORY, History
-from cluster.storage.kv import Family, KeyValue, KeyValueBatch, RocksKeyValue
-from cluster.storage.snapshot_install import current_store_path
-from cluster.storage.snapshots import MANIFEST_NAME, DiskSnapshotStorage, read_manifest
+from cluster.storage.history import HISTORY_DIRECTORY_NAME, History
+from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, RocksKeyValue
+from cluster.storage.snapshot_install import find_current_store_path
+from cluster.storage.snapshots import MANIFEST_FILE_NAME, DiskSnapshotStorage, read_manifest
 from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh import restore, snapshot
@@ -37,15 +37,15 @@ from swoosh.genesis import Genesis, RestoreOrigin
 from swoosh.machine import Machine, Position
 from swoosh.snapshot import SnapshotManifest
 
-_END = b"\xff" * 9  # greater than every key
+_KEY_UPPER_BOUND = b"\xff" * 9  # greater than every key
 
 
 @dataclass(frozen=True, slots=True)
 class RestoredState:
-    """The state of an earlier cluster, copied for a restore.
+    """Holds the state of an earlier cluster, copied for a restore.
 
     ``store`` and ``history`` are copies that may be changed. ``chart_hash`` names the active statechart, and
-    ``completeness`` tells the operator up to where the state is complete.
+    ``completeness`` tells the operator up to which log index the state is complete.
     """
 
     store: Path
@@ -56,32 +56,31 @@ class RestoredState:
 
 
 StateLoader = Callable[[Path, Chart], RestoredState]
-"""Puts the state of an earlier cluster into a new directory.
+"""Copies the state of an earlier cluster into a new directory.
 
-Raises:
-    Corrupt: it cannot be used; the text says why.
-    OSError: it cannot be read or written.
+The function raises ``CorruptDataError`` with the reason if the state cannot be used, and ``OSError`` if the state
+cannot be read or written.
 """
 
 
 def load_from_snapshot(path: Path, store: Path, chart: Chart) -> RestoredState:
     """Copy the state from a backup or from a snapshot's directory into ``store``. See ``StateLoader``."""
     store.mkdir()
-    history = _history_beside(store)
+    history = _get_history_beside_store(store)
     if path.is_file():
         history.directory.mkdir()
         manifest = backup.verify_backup(path, store, history.directory).offer.manifest
-    elif (path / MANIFEST_NAME).exists():
+    elif (path / MANIFEST_FILE_NAME).exists():
         manifest = read_manifest(path)
         _copy_store_files(path, store)
     else:
         raise CorruptDataError(
-            f"{path} is no snapshot: it has no {MANIFEST_NAME}; for a node's directory use --from-store"
+            f"{path} is no snapshot: it has no {MANIFEST_FILE_NAME}; for a node's directory use --from-store"
         )
     completeness = f"complete up to index {manifest.last_applied_index}; later entries of that cluster are not in it"
-    with _open_copy(path, store) as database:
+    with _open_store_copy(path, store) as database:
         return RestoredState(
-            store, history, verify_origin(database, chart, manifest), manifest.chart_hash, completeness
+            store, history, verify_restore_origin(database, chart, manifest), manifest.chart_hash, completeness
         )
 
 
@@ -90,27 +89,30 @@ def load_from_store(path: Path, store: Path, chart: Chart) -> RestoredState:
     source = _find_stopped_store(path)
     store.mkdir()
     _copy_store_files(source, store)
-    history, left_out = _history_beside(store), ""
+    history, left_out = _get_history_beside_store(store), ""
     try:
-        History(path / DIRECTORY).copy_to(history.directory)
+        History(path / HISTORY_DIRECTORY_NAME).copy_to(history.directory)
     except OSError as error:  # a dying disk, perhaps: the state matters more
         shutil.rmtree(history.directory, ignore_errors=True)
         left_out = f"; earlier states are left out: {error}"
-    with _open_copy(path, store) as database:
+    with _open_store_copy(path, store) as database:
         committed, last = apply_remaining_entries(database, chart)
         manifest = snapshot.build_manifest(
-            stored.open_for_check(database, chart).create_machine(), Store(database).last_hlc
+            stored.open_store_for_check(database, chart).create_machine(), Store(database).last_hlc
         )
         completeness = _describe_completeness(committed, last) + left_out
         return RestoredState(
-            store, history, verify_origin(database, chart, manifest), manifest.chart_hash, completeness
+            store, history, verify_restore_origin(database, chart, manifest), manifest.chart_hash, completeness
         )
 
 
-def load_from_stores(paths: Sequence[Path], store: Path, chart: Chart) -> RestoredState:
-    """Copy the most advanced state among the stopped nodes of a cluster into ``store``. See ``StateLoader``.
+def load_from_most_advanced_store(paths: Sequence[Path], store: Path, chart: Chart) -> RestoredState:
+    """Copy the most advanced state among the stopped nodes at ``paths`` into ``store``.
 
-    It is that of the node whose log ends with the newest entry, which has every entry that a majority has stored.
+    See ``StateLoader`` for the errors.
+
+    The most advanced node is the node whose log ends with the newest entry. Its log has every entry that a majority has
+    stored.
     """
     return load_from_store(max(paths, key=_read_last_position), store, chart)
 
@@ -118,28 +120,28 @@ def load_from_stores(paths: Sequence[Path], store: Path, chart: Chart) -> Restor
 def _read_last_position(path: Path) -> tuple[int, int]:
     """Return the term and the index of the last entry in a stopped node's log."""
     with closing(RocksKeyValue.open(_find_stopped_store(path))) as database:
-        last = stored.last_log_index(database)
+        last = stored.read_last_log_index(database)
         [(index, term, _)] = stored.read_log(database, last, last)
     return term, index
 
 
 def _find_stopped_store(path: Path) -> Path:
-    source = current_store_path(path)
+    source = find_current_store_path(path)
     if not (source / "CURRENT").exists():
         raise CorruptDataError(f"{path} is no node's directory: there is no store at {source}")
-    if kv.is_open(source):
+    if kv.is_store_open_elsewhere(source):
         raise CorruptDataError(
             f"a node is running on {source}; stop it first, or take a backup with swoosh snapshot save"
         )
     return source
 
 
-def _history_beside(store: Path) -> History:
-    return History(store.with_name(f"{store.name}-{DIRECTORY}"))
+def _get_history_beside_store(store: Path) -> History:
+    return History(store.with_name(f"{store.name}-{HISTORY_DIRECTORY_NAME}"))
 
 
 @contextmanager
-def _open_copy(path: Path, store: Path) -> Iterator[KeyValue]:
+def _open_store_copy(path: Path, store: Path) -> Iterator[KeyValue]:
     """Open ``store``, which is a copy of the store at ``path``. Errors name the original path."""
     try:
         with closing(RocksKeyValue.open(store)) as database:
@@ -150,22 +152,25 @@ def _open_copy(path: Path, store: Path) -> Iterator[KeyValue]:
 
 def _copy_store_files(source: Path, target: Path) -> None:
     for file in source.iterdir():
-        if file.is_file() and file.name != MANIFEST_NAME:
+        if file.is_file() and file.name != MANIFEST_FILE_NAME:
             shutil.copyfile(file, target / file.name)
 
 
 def apply_remaining_entries(database: KeyValue, chart: Chart) -> tuple[int, int]:
-    """Apply all entries that the log holds beyond the state.
+    """Apply all entries in the store's log that its state does not include yet.
 
-    Return the index up to which the state is known to be committed, and the index of its last entry.
+    Return the index up to which the log is known to be committed, and the index of the last applied entry.
 
-    A node learns only with the next message that a majority has an entry. So the last ones may have been acknowledged
-    to callers, and none of them is left out.
+    A node learns that a majority has an entry only with the leader's next message. So even the last entries may have
+    been acknowledged to callers, and no entry is left out.
     """
-    subject = stored.open_for_check(database, chart)
+    subject = stored.open_store_for_check(database, chart)
     _require_known_chart(subject.create_machine())
-    applied, last = subject.store.position().index, stored.last_log_index(database)
-    committed = min(max(applied, decode_meta(database.get(Family.META, layout.RAFT)).commit), max(applied, last))
+    applied, last = subject.store.position().index, stored.read_last_log_index(database)
+    committed = min(
+        max(applied, decode_journal_meta(database.get(ColumnFamily.META, layout.RAFT_STATE_KEY)).commit),
+        max(applied, last),
+    )
     replay = subject.create_replay(subject.store)
     for entry in stored.read_log(database, applied + 1, last):
         subject.store.commit(replay.apply(*entry))
@@ -181,9 +186,11 @@ def _describe_completeness(committed: int, last: int) -> str:
     )
 
 
-def verify_origin(database: KeyValue, chart: Chart, manifest: SnapshotManifest) -> RestoreOrigin:
-    """Verify a state, and return the record that identifies it as the origin of the new cluster."""
-    subject = stored.open_for_check(database, chart)
+def verify_restore_origin(database: KeyValue, chart: Chart, manifest: SnapshotManifest) -> RestoreOrigin:
+    """Verify the earlier cluster's state in ``database`` against ``manifest``, and return the record that
+    identifies that state as the origin of the new cluster.
+    """
+    subject = stored.open_store_for_check(database, chart)
     _require_known_chart(subject.create_machine())
     if subject.store.divergence is not None:
         raise CorruptDataError(
@@ -206,11 +213,12 @@ def _require_known_chart(machine: Machine) -> None:
 def create_restored_stores(
     nodes: Sequence[NodeConfig], earlier: RestoredState, genesis: Genesis, chart: Chart, entropy: Entropy, now_us: int
 ) -> None:
-    """Create the stores of all nodes of the new cluster, synced, and remove the copy.
+    """Create the stores of all ``nodes`` of the new cluster from the ``earlier`` state, and sync them to disk.
 
-    Raises:
-        FileExistsError: there is already a store or a witness.
-        OSError: something cannot be written.
+    Then remove the temporary copy of the earlier state.
+
+    Raise ``FileExistsError`` if a node already has a store or a witness file, and ``OSError`` if something cannot be
+    written.
     """
     with closing(RocksKeyValue.open(earlier.store)) as database:
         if earlier.history.parts():
@@ -234,7 +242,7 @@ def create_restored_stores(
 
 def convert_to_new_cluster(database: KeyValue, genesis: Genesis, chart: Chart, now_us: int) -> Position:
     """Turn a copy of the earlier state into the first state of the new cluster, and return its position."""
-    subject = stored.open_for_check(database, chart)
+    subject = stored.open_store_for_check(database, chart)
     applied = restore.build_restore_entry(subject.create_machine(), subject.store.last_hlc, genesis, now_us)
     _remove_node_data(database)
     at, documents = applied.position, {"genesis": genesis_document.encode(genesis)}
@@ -245,24 +253,27 @@ def convert_to_new_cluster(database: KeyValue, genesis: Genesis, chart: Chart, n
 
 
 def _remove_node_data(database: KeyValue) -> None:
-    """Remove what is not state: log, votes, members, refusals, snapshots, and what the old members had agreed on.
+    """Remove from ``database`` everything that is not replicated state: the log, votes, members, refusals, snapshots,
+    and the agreements of the old members.
 
-    The index of the last erasure stays, so that the new nodes clean up after it: the old one may not have been done.
-    So does the observed time, after which the time until the restore is a gap.
+    The index of the last erasure of a project is kept, so that the new nodes clean up after that erasure, which the old
+    node may not have finished. The observed time is kept too, so that the time from then until the restore counts as a
+    gap.
     """
     batch = KeyValueBatch()
-    for family in (Family.META, Family.LOG, *layout.NODE_LOCAL):
-        batch.delete_range(family, b"", _END)
-    for key in (layout.ERASED, layout.OBSERVED_TIME):
-        if (document := database.get(Family.META, key)) is not None:
-            batch.put(Family.META, key, document)
+    for family in (ColumnFamily.META, ColumnFamily.LOG, *layout.NODE_LOCAL_FAMILIES):
+        batch.delete_range(family, b"", _KEY_UPPER_BOUND)
+    for key in (layout.LAST_ERASURE_KEY, layout.OBSERVED_TIME_KEY):
+        if (document := database.get(ColumnFamily.META, key)) is not None:
+            batch.put(ColumnFamily.META, key, document)
     database.write(batch, sync=True)
 
 
 def _take_snapshot(settings: NodeConfig, database: KeyValue, genesis: Genesis, chart: Chart) -> None:
-    """Take a new node's first snapshot, and start its history with the same state.
+    """Take a new node's first snapshot, and start the node's history with the same state.
 
-    The node's next snapshot is replayed from this one, and a peer without a store installs it.
+    The replay that checks the node's next snapshot starts from this snapshot, and a peer without a store can install
+    it.
     """
     store, shelf = Store(database), DiskSnapshotStorage(settings.snapshots_path)
     machine = Machine(chart, genesis_document.cluster_id(genesis), store)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from cluster.integrity.stored import Finding, StoreUnderCheck, decode_object
+from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck, decode_json_object
 from cluster.storage.history import HistoryEntry
 from swoosh import entry as log_entry
 from swoosh import facts, principal, proposal, signing
@@ -16,20 +16,22 @@ from swoosh.errors import CorruptDataError, Malformed
 from swoosh.quorum import extract_votes
 
 
-def verify_signatures(entries: Iterable[HistoryEntry], subject: StoreUnderCheck) -> Iterator[Finding]:
-    """Verify every signature in the log again, as admission did before the items entered."""
+def verify_signatures(entries: Iterable[HistoryEntry], subject: StoreUnderCheck) -> Iterator[IntegrityFinding]:
+    """Verify every signature in the log ``entries`` again, with the checks that their items passed before they
+    entered the log. Yield a finding for each error.
+    """
     for index, _, data in entries:
         if data is None:
             continue
         try:
             entry = log_entry.decode_entry(data)
         except CorruptDataError as error:
-            yield Finding("signature", f"index {index}", str(error))
+            yield IntegrityFinding("signature", f"index {index}", str(error))
             continue
         with_entry_chart = subject._replace(chart=subject.chart.find_by_hash(entry.chart_hash) or subject.chart)
         for number, item in enumerate(entry.items):
             for reason in _find_signature_errors(item, with_entry_chart):
-                yield Finding("signature", f"index {index} item {number}", reason)
+                yield IntegrityFinding("signature", f"index {index} item {number}", reason)
 
 
 def _find_signature_errors(item: Item | Note, subject: StoreUnderCheck) -> Iterator[str]:
@@ -41,7 +43,7 @@ def _find_signature_errors(item: Item | Note, subject: StoreUnderCheck) -> Itera
                 yield from _find_proposal_errors(item, subject)
             case SignedBatchItem(signer=signer, signature=signature, proposals=members):
                 covered = signing.build_batch_preimage(
-                    [decode_object(member.sent) for member in members], subject.cluster_id
+                    [decode_json_object(member.sent) for member in members], subject.cluster_id
                 )
                 if not _is_valid_signature(signer, covered, signature):
                     yield f"the batch is not signed by {signer}"
@@ -49,7 +51,7 @@ def _find_signature_errors(item: Item | Note, subject: StoreUnderCheck) -> Itera
                     yield from _find_batch_member_errors(member, signer, subject)
             case FactItem(sent=sent):
                 fact = facts.decode_fact(sent)
-                covered = signing.build_fact_preimage(decode_object(sent), subject.cluster_id)
+                covered = signing.build_fact_preimage(decode_json_object(sent), subject.cluster_id)
                 if not _is_valid_signature(fact.provider, covered, fact.signature or ""):
                     yield f"the fact is not signed by {fact.provider}"
     except (Malformed, CorruptDataError) as error:
@@ -57,7 +59,7 @@ def _find_signature_errors(item: Item | Note, subject: StoreUnderCheck) -> Itera
 
 
 def _find_proposal_errors(item: ProposalItem, subject: StoreUnderCheck) -> Iterator[str]:
-    document, sent = decode_object(item.sent), proposal.decode_proposal(item.sent)
+    document, sent = decode_json_object(item.sent), proposal.decode_proposal(item.sent)
     if not item.trusted:
         if not _is_valid_signature(
             sent.signer, signing.proposal_preimage(document, subject.cluster_id), sent.signature or ""

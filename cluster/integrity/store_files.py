@@ -1,15 +1,16 @@
 """Creates a node's store on disk, diagnoses its condition, and moves it aside.
 
-A node whose store is created by accident has forgotten its votes. So a store is created only on request, in three
+A node whose store is created by accident has forgotten its Raft votes. So a store is created only on request, in three
 cases: for a new cluster, for a node of a new cluster on its own machine (both `swoosh init`), and in place of a lost
-store (`swoosh serve --rejoin`). In the last case the store is marked, synced, before it is used, and does not count for
-a majority until the members have accepted it.
+store (`swoosh serve --rejoin`). In the last case the store is durably marked as rejoining before it is used, and does
+not count for a majority until the members have accepted it.
 
 Nothing here is ever deleted or repaired. A store that is replaced is moved aside, so that it can be examined. Only the
-cleanup after an erasure deletes it (cluster/storage/purge.py).
+cleanup after the erasure of a project deletes such a store (cluster/storage/purge.py).
 
-Operators may run `swoosh serve --rejoin` as root. The files then go to the owner of the data directory, since the node
-later runs as that user. A file that the user may not open is no damage, and no reason to replace a store.
+Operators may run `swoosh serve --rejoin` as root. The new files are then given to the owner of the data directory,
+since the node later runs as that user. A file that the user may not open does not count as damage, and is no reason to
+replace a store.
 """
 
 from __future__ import annotations
@@ -27,10 +28,10 @@ from cluster.runtime.randomness import Entropy
 from cluster.security import owners
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue, RocksKeyValue, StoreMissing, sync_directory
-from cluster.storage.purge import mark_set_aside, read_cleaned_marker
-from cluster.storage.snapshot_install import CURRENT_NAME, INCOMING_NAME, READY_NAME
+from cluster.storage.purge import mark_directory_cleaned, read_cleaned_marker
+from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME, INCOMING_DIRECTORY_NAME, READY_MARKER_FILE_NAME
 from cluster.storage.snapshots import is_snapshot_directory
-from cluster.storage.store import ORIGIN, Store
+from cluster.storage.store import INITIAL_POSITION, Store
 from cluster.storage.sync_marker import FileWitness
 from swoosh import genesis as genesis_document
 from swoosh import restore
@@ -40,17 +41,16 @@ from swoosh.genesis import Genesis
 
 INCARNATION_BYTES = 16
 
-REPLACEABLE = frozenset({ExitCode.DAMAGED, ExitCode.ROLLED_BACK})
+REPLACEABLE_STORE_EXIT_CODES = frozenset({ExitCode.DAMAGED, ExitCode.ROLLED_BACK})
 
 
 @dataclass(frozen=True, slots=True)
 class StoreCondition:
-    """Says whether a store is healthy, and if not, why `serve` would refuse it.
+    """Says whether a store is healthy, and if not, why `swoosh serve` would refuse it.
 
-    Attributes:
-        exit_code: the exit code with which `serve` would refuse the store; None for a healthy one.
-        reason: the same in words.
-        rejoining: the store replaces another and is not accepted yet.
+    ``exit_code`` is the code with which `swoosh serve` would refuse the store, or None for a healthy store. ``reason``
+    describes the condition in words. ``rejoining`` is true if the store replaces a lost store and the members have not
+    accepted it yet.
     """
 
     exit_code: ExitCode | None
@@ -58,9 +58,9 @@ class StoreCondition:
     rejoining: bool = False
 
     @property
-    def replaceable(self) -> bool:
-        """Whether it is certain that this store cannot be used any more."""
-        return self.exit_code in REPLACEABLE
+    def is_replaceable(self) -> bool:
+        """Return whether the store is certainly unusable, so that it may be replaced."""
+        return self.exit_code in REPLACEABLE_STORE_EXIT_CODES
 
 
 def create_store(
@@ -73,19 +73,22 @@ def create_store(
     """
     kv = RocksKeyValue.create(settings.store_path)
     rows, documents = genesis_document.build_initial_rows(genesis, chart), {"genesis": genesis_document.encode(genesis)}
-    store = Store.create(kv, rows, ORIGIN, documents)
+    store = Store.create(kv, rows, INITIAL_POSITION, documents)
     create_journal(settings, kv, entropy, term=restore.compute_first_term(genesis), rejoining=rejoining)
     if not genesis.origin:  # the genesis of a restored cluster does not hold its state
         History(settings.history_path).start_part(store)
     kv.close()
-    give_to_owner(settings)
+    chown_store_files_to_owner(settings)
     sync_directory(settings.data_dir)
 
 
 def create_journal(
     settings: NodeConfig, kv: KeyValue, entropy: Entropy, *, index: int = 0, term: int = 0, rejoining: bool = False
 ) -> None:
-    """Give a store its own log, witness file, and Raft term and vote. The arguments are those of ``Journal.create``."""
+    """Create a store's Raft journal, which consists of its log, its witness file, and its term and vote.
+
+    The keyword arguments are passed to ``Journal.create``.
+    """
     with closing(FileWitness.create(settings.witness_path)) as witness:
         Journal.create(
             kv,
@@ -99,15 +102,25 @@ def create_journal(
         )
 
 
-def give_to_owner(settings: NodeConfig) -> None:
-    """Give the files that this process made as root to the owner of the data directory. Call it with a closed store."""
-    names = ("store*", "witness*", "history*", f"{INCOMING_NAME}*", f"{CURRENT_NAME}*", f"{READY_NAME}*")
+def chown_store_files_to_owner(settings: NodeConfig) -> None:
+    """Give the store's files that this process has created as root to the owner of the data directory.
+
+    Call this only while the store is closed.
+    """
+    names = (
+        "store*",
+        "witness*",
+        "history*",
+        f"{INCOMING_DIRECTORY_NAME}*",
+        f"{CURRENT_STORE_FILE_NAME}*",
+        f"{READY_MARKER_FILE_NAME}*",
+    )
     made = [path for name in names for path in settings.data_dir.glob(name)]
     owners.chown_to_directory_owner([*made, settings.snapshots_path], settings.data_dir)
 
 
-def check_access(settings: NodeConfig) -> None:
-    """End the process with MISCONFIGURED if its user may not open the store."""
+def exit_if_store_is_inaccessible(settings: NodeConfig) -> None:
+    """End the process with the exit code MISCONFIGURED if the process's user may not open the store's files."""
 
     def check(path: Path, mode: str) -> None:
         try:
@@ -118,23 +131,23 @@ def check_access(settings: NodeConfig) -> None:
         except OSError:
             pass  # a file that is missing or damaged is reported by what needs it
 
-    check(settings.data_dir / CURRENT_NAME, "rb")
-    check(settings.data_dir / READY_NAME, "rb")
+    check(settings.data_dir / CURRENT_STORE_FILE_NAME, "rb")
+    check(settings.data_dir / READY_MARKER_FILE_NAME, "rb")
     check(settings.store_path / "CURRENT", "rb")
     check(settings.witness_path, "r+b")
 
 
 def diagnose_store(settings: NodeConfig, chart: Chart | None = None) -> StoreCondition:
-    """Find out what `serve` would say about the store, without changing it.
+    """Find out whether `swoosh serve` would accept the node's store, without changing the store.
 
-    This covers what `serve` checks at its start. With `chart` it also reads everything, as `serve` does later, which
-    takes long for a large store.
+    The diagnosis covers the checks that `swoosh serve` makes at its start. If `chart` is given, all stored data is
+    verified too, as a running node does later. That takes long for a large store.
     """
     try:
         with ExitStack() as stack:
-            stack.callback(give_to_owner, settings)
+            stack.callback(chown_store_files_to_owner, settings)
             stack.enter_context(exits.raise_instead_of_exiting())
-            check_access(settings)
+            exit_if_store_is_inaccessible(settings)
             kv = stack.enter_context(closing(RocksKeyValue.open(settings.store_path)))
             witness = stack.enter_context(closing(FileWitness.open(settings.witness_path)))
             journal = Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
@@ -149,29 +162,40 @@ def diagnose_store(settings: NodeConfig, chart: Chart | None = None) -> StoreCon
         return StoreCondition(ExitCode.DAMAGED, str(error))
 
 
-def is_installing(settings: NodeConfig) -> bool:
+def is_snapshot_install_pending(settings: NodeConfig) -> bool:
     """Return whether a snapshot from a peer is ready to replace this store's state."""
-    return (settings.data_dir / READY_NAME).exists()
+    return (settings.data_dir / READY_MARKER_FILE_NAME).exists()
 
 
-def set_aside(settings: NodeConfig) -> list[Path]:
-    """Rename store, witness, snapshots and an unfinished install to `<name>.damaged-<n>`. Return the new paths.
+def set_store_aside(settings: NodeConfig) -> list[Path]:
+    """Rename the node's store, its witness file, its snapshots and any unfinished snapshot install to
+    `<name>.damaged-<n>`. Return the new paths.
 
-    The store is moved first: if this is interrupted, a witness without a store still shows that the store is lost.
+    The store is moved first. If the renaming is interrupted, a witness file without a store then still shows that the
+    store is lost.
     """
-    installing = [settings.data_dir / name for name in (CURRENT_NAME, INCOMING_NAME, READY_NAME)]
+    installing = [
+        settings.data_dir / name for name in (CURRENT_STORE_FILE_NAME, INCOMING_DIRECTORY_NAME, READY_MARKER_FILE_NAME)
+    ]
     return _move_aside(
         settings, [settings.store_path, settings.witness_path, *_list_snapshot_directories(settings), *installing]
     )
 
 
 def set_snapshots_aside(settings: NodeConfig) -> list[Path]:
-    """Move only the snapshots and the history aside. They may hold the wrong state too, and peers borrow snapshots."""
+    """Move the node's snapshots and history aside, but not its store. Return the new paths.
+
+    If the node's state is wrong, its snapshots and history may hold the wrong state too, and peers could install those
+    snapshots.
+    """
     return _move_aside(settings, [*_list_snapshot_directories(settings), settings.history_path])
 
 
 def _list_snapshot_directories(settings: NodeConfig) -> list[Path]:
-    """List the snapshots one by one, because their parent may be a mount point, which cannot be renamed."""
+    """List the node's snapshot directories.
+
+    They are moved aside one by one, because their parent may be a mount point, which cannot be renamed.
+    """
     return sorted(
         path for path in settings.snapshots_path.glob("*") if path.name.isdecimal() and is_snapshot_directory(path)
     )
@@ -179,17 +203,17 @@ def _list_snapshot_directories(settings: NodeConfig) -> list[Path]:
 
 def _move_aside(settings: NodeConfig, paths: list[Path]) -> list[Path]:
     number, cleaned = 1, read_cleaned_marker(settings.store_path)
-    while any(_damaged_path(path, number).exists() for path in paths):
+    while any(_build_damaged_path(path, number).exists() for path in paths):
         number += 1
     moved = []
     for path in paths:
         if path.exists():
-            moved.append(path.rename(_damaged_path(path, number)))
+            moved.append(path.rename(_build_damaged_path(path, number)))
             sync_directory(path.parent)
-            if path.name != INCOMING_NAME:  # that came from a peer, which may not have cleaned up
-                mark_set_aside(moved[-1], cleaned)
+            if path.name != INCOMING_DIRECTORY_NAME:  # that came from a peer, which may not have cleaned up
+                mark_directory_cleaned(moved[-1], cleaned)
     return moved
 
 
-def _damaged_path(path: Path, number: int) -> Path:
+def _build_damaged_path(path: Path, number: int) -> Path:
     return path.with_name(f"{path.name}.damaged-{number}")

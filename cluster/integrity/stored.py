@@ -9,10 +9,10 @@ import msgspec
 
 from cluster.integrity.replay import LogReplay
 from cluster.raft.journal import Journal, JournalMeta
-from cluster.raft.replica import payload_of
+from cluster.raft.replica import extract_entry_payload
 from cluster.storage.history import HistoryEntry
 from cluster.storage.kv import KeyValue
-from cluster.storage.store import ORIGIN, Store
+from cluster.storage.store import INITIAL_POSITION, Store
 from cluster.storage.sync_marker import MemoryWitness
 from swoosh import genesis
 from swoosh.chart import Chart
@@ -21,8 +21,10 @@ from swoosh.genesis import Genesis
 from swoosh.machine import Machine, MemorySource, StateSource
 
 
-class Finding(msgspec.Struct, frozen=True):
-    """A problem that an integrity check has found: the name of the check, the place in the data, and the reason."""
+class IntegrityFinding(msgspec.Struct, frozen=True):
+    """Describes a problem that an integrity check has found, by the name of the check, the place in the data, and
+    the reason.
+    """
 
     check: str
     place: str
@@ -30,7 +32,7 @@ class Finding(msgspec.Struct, frozen=True):
 
 
 class StoreUnderCheck(NamedTuple):
-    """A store that is being checked, with its genesis and the statecharts of this build."""
+    """Holds a store that is being checked, with its genesis and the statecharts of this build."""
 
     store: Store
     chart: Chart
@@ -38,7 +40,7 @@ class StoreUnderCheck(NamedTuple):
 
     @property
     def cluster_id(self) -> str:
-        """The cluster id to which the signatures in this store are bound."""
+        """Return the cluster id to which the signatures in this store are bound."""
         return genesis.cluster_id(self.genesis)
 
     def create_machine(self) -> Machine:
@@ -48,15 +50,14 @@ class StoreUnderCheck(NamedTuple):
     def create_replay(self, base: StateSource | None = None) -> LogReplay:
         """Create a replay that starts from the state ``base``, or from the genesis."""
         if base is None:
-            base = MemorySource(genesis.initial_projects(self.genesis, self.chart), ORIGIN)
+            base = MemorySource(genesis.initial_projects(self.genesis, self.chart), INITIAL_POSITION)
         return LogReplay(self.chart, self.cluster_id, base)
 
 
-def open_for_check(kv: KeyValue, chart: Chart) -> StoreUnderCheck:
+def open_store_for_check(kv: KeyValue, chart: Chart) -> StoreUnderCheck:
     """Read the state and the genesis of a store, so that the store can be checked.
 
-    Raises:
-        CorruptDataError: it holds no state or no genesis.
+    Raise ``CorruptDataError`` if the store holds no state or no genesis.
     """
     store = Store(kv)
     document = store.meta("genesis")
@@ -65,12 +66,12 @@ def open_for_check(kv: KeyValue, chart: Chart) -> StoreUnderCheck:
     return StoreUnderCheck(store, chart, genesis.decode_genesis(document))
 
 
-def first_log_index(kv: KeyValue) -> int:
+def read_first_log_index(kv: KeyValue) -> int:
     """Return the index at which the log in a store begins."""
     return _open_journal(kv).first_index
 
 
-def last_log_index(kv: KeyValue) -> int:
+def read_last_log_index(kv: KeyValue) -> int:
     """Return the index at which the log in a store ends."""
     return _open_journal(kv).last_index
 
@@ -88,17 +89,20 @@ def read_log(kv: KeyValue, first: int, last: int) -> Iterator[HistoryEntry]:
         if not entries:
             raise CorruptDataError(f"the log holds {base} to {journal.last_index}; entry {index} is not there")
         for command, at, term in entries:
-            yield at, term, payload_of(command)
+            yield at, term, extract_entry_payload(command)
         index += len(entries)
 
 
 def _open_journal(kv: KeyValue) -> Journal:
-    """Open a store's log for reading only. The placeholder for term and vote is never used, as nothing is synced."""
+    """Open a store's log for reading only.
+
+    The journal gets a placeholder for its Raft term and vote, which is never used because nothing is written.
+    """
     return Journal(kv, MemoryWitness(), JournalMeta("", "", b"", boots=0, sequence=0, term=0, vote=None, commit=0))
 
 
-def decode_object(sent: bytes) -> dict[str, Any]:
-    """Decode a stored JSON object. Raise Corrupt if the data is not one."""
+def decode_json_object(sent: bytes) -> dict[str, Any]:
+    """Decode a stored JSON object. Raise ``CorruptDataError`` if ``sent`` is not a JSON object."""
     try:
         return msgspec.json.decode(sent, type=dict[str, Any])
     except DECODE_OR_DEPTH_ERRORS as error:

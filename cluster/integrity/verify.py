@@ -1,8 +1,10 @@
-"""Checks that the stored data is what the log says. The checks trust only the genesis, the chart and the bytes.
+"""Checks that the stored data agrees with the log.
 
-`swoosh verify` runs all of them, with the audit, on a stopped node's store or on a snapshot: chains.py, signatures.py
-and replay_check.py. A running node runs them through background.py. No check may repair anything, nor write to what it
-examines.
+The checks trust only the genesis, the statechart and the stored bytes.
+
+`swoosh verify` runs all checks (chains.py, signatures.py and replay_check.py, including the audit of signers) on a
+stopped node's store or on a snapshot. A running node runs checks through background.py. No check may repair anything,
+or write to the data that it examines.
 """
 
 from __future__ import annotations
@@ -14,10 +16,16 @@ import msgspec
 from cluster.integrity.chains import verify_chains, verify_state
 from cluster.integrity.replay_check import find_replay_differences
 from cluster.integrity.signatures import verify_signatures
-from cluster.integrity.stored import Finding, StoreUnderCheck, first_log_index, open_for_check, read_log
+from cluster.integrity.stored import (
+    IntegrityFinding,
+    StoreUnderCheck,
+    open_store_for_check,
+    read_first_log_index,
+    read_log,
+)
 from cluster.storage import layout
 from cluster.storage.kv import KeyValue
-from cluster.storage.store import ORIGIN, Checkpoint, Store, unwrap_row
+from cluster.storage.store import INITIAL_POSITION, StateHashCheckpoint, Store, verify_and_strip_checksum
 from swoosh import snapshot
 from swoosh.chart import Chart
 from swoosh.errors import ChartError, CorruptDataError, Malformed
@@ -27,29 +35,29 @@ FINDINGS_MAX = 100
 
 
 class IntegrityReport(msgspec.Struct, frozen=True):
-    """The result of checks on a store as of ``index``.
+    """Holds the result of the integrity checks on a store as of the log index ``index``.
 
-    ``unchecked`` lists what could not be checked and why; that is not a finding. At most ``FINDINGS_MAX`` findings are
-    listed. ``checkpoint`` is the last state that a majority of the nodes agreed on.
-    ``replay_start`` is the index of the state with which a replay began, if that is not the genesis.
+    ``findings`` lists at most ``FINDINGS_MAX`` problems. ``unchecked`` lists what could not be checked and why, which
+    does not count as a problem. ``checkpoint`` is the last state that a majority of the nodes agreed on.
+    ``replay_start`` is the index of the state with which a replay began, or 0 for the genesis.
     """
 
     index: int
-    findings: tuple[Finding, ...]
+    findings: tuple[IntegrityFinding, ...]
     unchecked: tuple[str, ...] = ()
-    checkpoint: Checkpoint | None = None
+    checkpoint: StateHashCheckpoint | None = None
     replay_start: int = 0
 
 
 def verify_store(kv: KeyValue, chart: Chart) -> IntegrityReport:
     """Verify the state, the chains of records and the signatures in a store."""
     try:
-        subject = open_for_check(kv, chart)
-        upto, first = subject.store.position().index, max(first_log_index(kv), 1)
+        subject = open_store_for_check(kv, chart)
+        upto, first = subject.store.position().index, max(read_first_log_index(kv), 1)
         findings = [*verify_state(subject), *islice(verify_chains(subject), FINDINGS_MAX)]
         findings += islice(verify_signatures(read_log(kv, first, upto), subject), FINDINGS_MAX)
     except (CorruptDataError, Malformed) as error:
-        return IntegrityReport(0, (Finding("state", "store", str(error)),))
+        return IntegrityReport(0, (IntegrityFinding("state", "store", str(error)),))
     unchecked = (f"signatures before index {first}, where the log begins",) if first > 1 else ()
     return IntegrityReport(upto, tuple(findings[:FINDINGS_MAX]), unchecked, subject.store.checkpoint)
 
@@ -59,13 +67,16 @@ def verify_by_replay(
 ) -> IntegrityReport:
     """Replay the log of a store from the state in ``base``, or from the genesis, and compare the result with the store.
 
-    With ``audited``, also check every signer against the identities in force at that point. A running node leaves this
-    out: items that the reducer refuses change no state, and one bad leader must not be able to stop every node with an
-    entry.
+    With ``audited``, also check that every signer was a registered identity at that point in the log. A running node
+    skips this audit, because items that the reducer refuses change no state, and one bad leader must not be able to
+    stop every node with a single entry.
     """
     try:
-        subject, earlier = open_for_check(kv, chart), Store(base) if base is not None else None
-        upto, after = subject.store.position().index, ORIGIN.index if earlier is None else earlier.position().index
+        subject, earlier = open_store_for_check(kv, chart), Store(base) if base is not None else None
+        upto, after = (
+            subject.store.position().index,
+            INITIAL_POSITION.index if earlier is None else earlier.position().index,
+        )
         obstacle = _find_replay_obstacle(subject, earlier, after)
         if obstacle is not None:
             return IntegrityReport(upto, (), (f"replay: {obstacle}",))
@@ -74,42 +85,45 @@ def verify_by_replay(
         except ChartError as error:
             return IntegrityReport(upto, (), (f"replay: {error}",))
     except (CorruptDataError, Malformed) as error:
-        return IntegrityReport(0, (Finding("state", "store", str(error)),))
+        return IntegrityReport(0, (IntegrityFinding("state", "store", str(error)),))
     return IntegrityReport(upto, tuple(findings[:FINDINGS_MAX]), replay_start=after)
 
 
 def verify_projects(kv: KeyValue, chart: Chart) -> IntegrityReport:
     """Verify that each project in a snapshot matches its hash, and that all together match the manifest."""
     try:
-        subject = open_for_check(kv, chart)
+        subject = open_store_for_check(kv, chart)
         return IntegrityReport(subject.store.position().index, tuple(verify_state(subject)[:FINDINGS_MAX]))
     except (CorruptDataError, Malformed) as error:
-        return IntegrityReport(0, (Finding("state", "store", str(error)),))
+        return IntegrityReport(0, (IntegrityFinding("state", "store", str(error)),))
 
 
 def verify_checkpoint(kv: KeyValue, chart: Chart, manifest: SnapshotManifest) -> IntegrityReport:
-    """Check that a checkpoint is the state that its manifest describes.
+    """Check that the store checkpoint ``kv`` holds the state that ``manifest`` describes.
 
     Every project is loaded and hashed, the log must reach that state, and every other row must pass its checksum.
-    Otherwise a damaged row could spread from disk to disk.
+    Without these checks, a damaged row could spread from one node's disk to another's.
     """
     try:
-        subject = open_for_check(kv, chart)
-        for family in layout.REPLICATED:
+        subject = open_store_for_check(kv, chart)
+        for family in layout.REPLICATED_FAMILIES:
             for key, row in kv.iterate(family):
-                unwrap_row(family, key, row)
+                verify_and_strip_checksum(family, key, row)
         snapshot.check(manifest, subject.create_machine())
         index = manifest.last_applied_index
         for _ in read_log(kv, max(1, index - 1), index):
             pass
     except (CorruptDataError, Malformed) as error:
-        return IntegrityReport(0, (Finding("state", "checkpoint", str(error)),))
+        return IntegrityReport(0, (IntegrityFinding("state", "checkpoint", str(error)),))
     return IntegrityReport(index, ())
 
 
 def _find_replay_obstacle(subject: StoreUnderCheck, earlier: Store | None, after: int) -> str | None:
-    """Return why a replay cannot start, or None. Entries may be missing, or this build may lack the first chart."""
-    first = first_log_index(subject.store.kv)
+    """Return why a replay of the log cannot start after the index ``after``, or None if it can.
+
+    The log may lack entries, or this build may lack the genesis's statechart.
+    """
+    first = read_first_log_index(subject.store.kv)
     if first > after + 1:
         cause = f"; an erasure at index {first - 1} has deleted the rest" * (first - 1 == subject.store.erased_at)
         return f"the log begins at index {first}, the base is at {after}{cause}"

@@ -1,11 +1,12 @@
-"""Implements a circuit breaker, which stops calls to an address that keeps failing, so that callers do not wait for it.
+"""Implements a circuit breaker, which stops calls to an address that keeps failing, so that callers do not wait for
+that address.
 
-A closed breaker lets every call through. After several failures in a row, it opens and refuses calls at once. After a
-pause, it lets one call through, whose result decides whether it closes. The breaker never retries and never sleeps.
-That is up to the callers.
+A closed breaker lets every call through. After several failures in a row, the breaker opens and refuses calls at once.
+After a pause, it lets one trial call through, whose result decides whether the breaker closes. The breaker never
+retries and never sleeps, and leaves both to the callers.
 
-It also tracks the pauses that a system asks for with 429 or `Retry-After`. Such a system is busy and not broken, so the
-breaker stays closed.
+The breaker also tracks the pauses that an outside system asks for with 429 or `Retry-After`. Such a system is busy and
+not broken, so the breaker stays closed.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from swoosh.hlc import format_timestamp
 FAILURE_THRESHOLD = 5
 BREAKER_PAUSE_SECONDS = 30.0
 FIRST_BUSY_PAUSE_SECONDS = 1.0
-"""The first pause lasts this long if a response asks for a pause without saying how long."""
+"""If an outside system asks for a pause without giving its length, the first pause lasts this many seconds."""
 
 
 class CircuitBreaker:
@@ -32,9 +33,9 @@ class CircuitBreaker:
         self._busy = 0.0
 
     def get_open_reason(self) -> str | None:
-        """Return why no call may be made now, or None.
+        """Return why the breaker is open and allows no call now, or None if a call is allowed.
 
-        This changes nothing, so call `record_call_start` before making the call.
+        This method changes nothing, so call `record_call_start` before making the call.
         """
         wait = self._open_until - self._clock.monotonic()
         return f"it failed {self._failed} times in a row; the next trial is in {wait:.1f} s" if wait > 0 else None
@@ -50,8 +51,9 @@ class CircuitBreaker:
         )
 
     def record_call_start(self) -> None:
-        """Record that a call begins. After a pause, it is the one trial call, and other callers wait for another
-        pause.
+        """Record that a call begins.
+
+        If the breaker was open, this call is the single trial call, and other callers must wait for another pause.
         """
         if self._failed >= self._failures:
             self._open_until = self._clock.monotonic() + self._pause
@@ -61,9 +63,11 @@ class CircuitBreaker:
         self._failed, self._open_until, self._busy = 0, float("-inf"), 0.0
 
     def record_pause_request(self, seconds: float) -> float:
-        """Record a response that asked for a pause, and return the seconds until the next call.
+        """Record a response that asked for a pause of ``seconds``, and return the seconds until the next call is
+        allowed.
 
-        Pass 0 if it did not say how long. Each pause is then twice as long as the one before.
+        Pass 0 if the response did not give a length. Each such pause is then twice as long as the previous pause, up to
+        `BREAKER_PAUSE_SECONDS`.
         """
         longer = min(2 * self._busy or FIRST_BUSY_PAUSE_SECONDS, BREAKER_PAUSE_SECONDS)
         self.record_success()

@@ -4,10 +4,13 @@ import asyncio
 
 
 async def close_port(server: asyncio.Server) -> None:
-    """Accept no more connections. On return, each one that was accepted has reached its protocol.
+    """Close the server's listening port.
 
-    asyncio accepts a connection in one turn of the loop, and makes its transport in the next. If `Server.close` runs
-    between the two, the connection belongs to nobody, and stays open until the garbage collector finds it.
+    On return, every connection that was already accepted has been passed to its protocol.
+
+    asyncio accepts a connection in one iteration of the event loop, and creates its transport in the next iteration. If
+    `Server.close` ran between the two, the connection would have no owner, and would stay open until the garbage
+    collector finds it.
     """
     loop, closed = asyncio.get_running_loop(), asyncio.Event()
     for listening in server.sockets or ():

@@ -1,13 +1,13 @@
-"""Stops outbound traffic without a valid license, as committed state shows it (Brief §9, §11).
+"""Blocks outbound traffic unless the committed state shows a valid license (Brief §9, §11).
 
-Two conditions block traffic. The node sends nothing until some project has been licensed, and nothing while the license
-fact is neither active nor in grace. A project also sends nothing while its own license region is NONE or EXPIRED,
-unless it is closed: that region never changes again, and the last records still have to leave. Two kinds of traffic
-never pass this gate: calls to the license authority, since the gate could not open again without them, and calls
-between members.
+The node sends nothing until some project has been licensed, and nothing while the license is neither active nor in its
+grace period. Nothing is sent for a project whose own license region is in the phase NONE or EXPIRED. A terminated
+project is exempt from that rule, because its license region never changes again, and its last records still have to be
+delivered. Two kinds of traffic are never blocked: calls between members, and calls to the license authority, without
+which the license could not become valid again.
 
-Time is the stamp that an entry would get now, so the gate also closes on an idle cluster. This module must read
-committed state only.
+The current time is the timestamp that a log entry would get now, so traffic is blocked on an idle cluster too. This
+module must read committed state only.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ _LICENSE_GRANTED_TRANSITION = "BOOT_LICENSE_GRANTED"
 
 
 class LicenseGate:
-    """Blocks one node's outbound traffic without a valid license.
+    """Blocks one node's outbound traffic unless the cluster has a valid license.
 
-    ``earlier`` lists the clusters from which this one was restored, the latest first.
+    ``earlier`` lists the ids of the clusters from which this cluster was restored, the latest first.
     """
 
     def __init__(self, machine: Machine, clock: Clock, earlier: Sequence[str] = ()) -> None:
@@ -40,7 +40,9 @@ class LicenseGate:
         """Whether some project was ever licensed; a project never leaves LICENSED again. None until first asked."""
 
     def on_applied(self, applied: Applied) -> None:
-        """Remember the first license, so that the projects need not be searched again."""
+        """Remember when an applied entry grants the cluster's first project license, so that the projects need not
+        be searched for a license again.
+        """
         if not self._was_licensed and any(
             record.transition_name == _LICENSE_GRANTED_TRANSITION for record, _ in applied.records
         ):
@@ -60,13 +62,17 @@ class LicenseGate:
     def is_active(self) -> bool:
         """Return whether the cluster has an active license of its own.
 
-        No project can begin with the license of an earlier cluster.
+        The license of an earlier cluster, from which this cluster was restored, does not count, because no new project
+        can start with it.
         """
         registry = self._machine.registry
         return is_license_active(registry.fact("license", registry.cluster_id), self._now_ms)
 
     def describe_license_problem(self) -> str | None:
-        """Describe the problem with the license. Return None while it is active, and before the first license."""
+        """Describe the problem with the cluster's license.
+
+        Return None if the license is active, or if the cluster has never had a license.
+        """
         fact, now_ms = self._license_fact, self._now_ms
         if fact is None or is_license_active(fact, now_ms):
             return None
@@ -84,9 +90,9 @@ class LicenseGate:
         return max(0.0, (compute_outbound_deadline_ms(self._license_fact, self._grace_ms) - self._now_ms) / 1000)
 
     def describe_license(self) -> dict[str, Any] | None:
-        """Describe the license, with the ends of its validity and grace period in seconds since 1970.
+        """Describe the cluster's license, with the ends of its validity and its grace period in seconds since 1970.
 
-        Return None before the first license.
+        Return None if the cluster has never had a license.
         """
         if (fact := self._license_fact) is None:
             return None
@@ -99,10 +105,10 @@ class LicenseGate:
 
     @property
     def _license_fact(self) -> StoredFact | None:
-        """Return the newest license.
+        """Return the newest fact about the cluster's license, or None if there is no such fact.
 
-        A restored cluster uses that of the earlier cluster until it has its own, even though the earlier nodes' keys
-        are revoked.
+        A restored cluster uses the license of the earlier cluster until it has its own license, even though the keys of
+        the earlier nodes are revoked.
         """
         registry = self._machine.registry
         earlier = (registry.facts.get("license", each) for each in self._earlier)

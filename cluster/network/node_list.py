@@ -30,11 +30,9 @@ class NodeList(NamedTuple):
 
     @classmethod
     def read(cls, summary: Path) -> NodeList:
-        """Read the file. Paths in it are relative to its folder.
+        """Read the ``cluster.json`` file at ``summary``. Paths in the file are relative to its folder.
 
-        Raises:
-            OSError: The file cannot be read.
-            ValueError: The file is damaged.
+        Raise ``OSError`` if the file cannot be read, and ``ValueError`` if it is damaged.
         """
         try:
             found = msgspec.json.decode(summary.read_bytes(), type=_NodeListFile)

@@ -6,8 +6,10 @@ from collections.abc import Callable
 from typing import Any
 
 LISTEN_BACKLOG = socket.SOMAXCONN
-"""This many connections may wait to be accepted, and the system ignores further ones. asyncio's default of 100 is
-too low, because a load balancer opens hundreds at once when a flood begins, and would take a busy node for dead.
+"""This many connections may wait to be accepted, and the operating system ignores further connections.
+
+asyncio's default of 100 is too low: a load balancer opens hundreds of connections at once when a flood of requests
+begins, and would consider a busy node dead.
 """
 ACCEPTORS_PER_SOCKET = 16
 
@@ -15,7 +17,10 @@ ACCEPTORS_PER_SOCKET = 16
 async def open_port(
     protocol: Callable[[], asyncio.BaseProtocol], host: str | None, port: int, **options: Any
 ) -> asyncio.Server:
-    """Bind and listen. ``options`` are passed to `create_server`. Raise OSError if the address cannot be bound."""
+    """Bind to ``host`` and ``port``, and start listening.
+
+    ``options`` are passed to `create_server`. Raise OSError if the address cannot be bound.
+    """
     return await asyncio.get_running_loop().create_server(protocol, host, port, backlog=LISTEN_BACKLOG, **options)
 
 
@@ -36,12 +41,12 @@ async def open_listening_sockets(host: str, port: int) -> list[socket.socket]:
 async def add_acceptor_servers(
     server: asyncio.Server, protocol: Callable[[], asyncio.BaseProtocol]
 ) -> list[asyncio.Server]:
-    """Return the server together with additional servers that accept from the same sockets.
+    """Create additional servers that accept connections from the sockets of ``server``, and return all of the servers.
 
-    The port is closed once all of them are.
+    The port stays open until all of them are closed.
 
-    A uvloop server accepts one connection in each iteration of the loop. On a busy node that is some fifty a second, so
-    a new connection would wait for seconds behind those that a flood opens.
+    A uvloop server accepts only one connection in each iteration of the event loop. On a busy node that is about fifty
+    connections a second, so with a single server a new connection would wait for seconds during a flood.
     """
     servers, loop = [server], asyncio.get_running_loop()
     for listening in server.sockets:

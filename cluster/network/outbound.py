@@ -1,14 +1,14 @@
-"""All outbound traffic leaves through this module.
+"""Sends all of a node's outbound traffic, so that one file shows what may leave, to which addresses, and under which
+certificate.
 
-So one file shows what may leave, to which addresses, and under which certificate. Members are reached over mutual TLS
-only; the name in a member's certificate is derived from its id, never from its address. Outside systems are reached
-only at configured addresses, only while the license allows it, and not while they keep failing. If one answers that it
-is busy, none of our calls leaves for it until the pause that it asks for is over. Agents report their own
-addresses, so the configuration has patterns for them; these patterns apply to agents only, and an agent must match one
-unless it was discovered through `whoosh.discover`.
+Members are reached over mutual TLS only. The name in a member's certificate is derived from its id, never from its
+address. Outside systems are reached only at configured addresses, only while the license allows it, and not while they
+keep failing. If a system answers that it is busy, it gets no calls until the pause that it asks for is over. Agents
+report their own addresses, so the configuration has address patterns that apply to agents only. An agent must match a
+pattern unless it was discovered through `whoosh.discover`.
 
-Code that uses another protocol than HTTP calls `Outbound.permit` before it connects, and again before it sends. When
-the grace period ends, requests in flight are dropped and no connection stays open.
+Code that uses another protocol than HTTP calls `OutboundGateway.permit` before it connects, and again before it sends.
+When the license's grace period ends, requests in flight are dropped and no connection stays open.
 
 This module must never follow a redirect, keep a cookie, or read proxy settings from the environment.
 
@@ -37,7 +37,7 @@ import aiohttp
 
 from cluster.network.circuit_breaker import CircuitBreaker
 from cluster.runtime.clock import Clock
-from cluster.security.tls import HTTP_ALPN_PROTOCOL, Credentials, PeerName, create_client_context
+from cluster.security.tls import HTTP_ALPN_PROTOCOL, NodeTlsCredentials, PeerName, create_client_context
 from swoosh.client import transport
 from swoosh.client.retry import parse_retry_after
 from swoosh.client.transport import (
@@ -48,7 +48,10 @@ from swoosh.client.transport import (
 )
 
 CONNECTIONS_PER_PEER = 128
-"""Limits the connections to one peer. Forwarded requests cannot use them all, so other messages always get one."""
+"""Limits the open connections to one peer.
+
+Forwarded proposals cannot use all of these connections, so other messages always get a connection.
+"""
 CONNECTIONS_PER_SYSTEM = 32
 """Limits the connections to one outside address.
 
@@ -56,24 +59,32 @@ The limit is enough for the effect receiver, BUBBLE and SLURP together, because 
 wait for a connection.
 """
 PEER_KEEPALIVE_SECONDS = 30.0
-"""This is shorter than the peers' own limit for idle connections, so that no connection is reused while the peer
-closes it.
+"""An idle connection to a peer is kept for this many seconds.
+
+The time is shorter than the peer's own idle timeout, so that no connection is reused while the peer is closing it.
 """
 PEER_REPLY_BYTES_MAX = 32 << 20
 OUTSIDE_REPLY_BYTES_MAX = 4 << 20
 """Limits the memory that a reply may take, since outside systems are not trusted as peers are."""
 GRACE_END_MARGIN_SECONDS = 0.25
-"""This many seconds before the grace period ends, no new request begins and those in flight are dropped."""
+"""This many seconds before the license's grace period ends, no new outbound request begins, and requests in flight
+are dropped.
+"""
 
 
 class UnreachableError(Exception):
-    """Signals that no reply came, and gives the reason. The request may or may not have arrived."""
+    """Signals that a request to a peer or an outside system got no reply, and gives the reason.
+
+    The request may or may not have arrived.
+    """
 
 
 class PeerHttpClient:
     """Sends requests to the other members' peer ports over pooled connections."""
 
-    def __init__(self, credentials: Credentials, cluster_id: str, addresses: Mapping[str, tuple[str, int]]) -> None:
+    def __init__(
+        self, credentials: NodeTlsCredentials, cluster_id: str, addresses: Mapping[str, tuple[str, int]]
+    ) -> None:
         """Create the client in a running event loop. `addresses` maps member ids to peer ports, and may change."""
         self._cluster_id = cluster_id
         self._addresses = addresses
@@ -100,9 +111,9 @@ class PeerHttpClient:
         return made
 
     def _end_connections(self) -> None:
-        """End all connections, whether they are pooled, in use, or in their handshake.
+        """End all connections to peers, whether they are pooled, in use, or in their handshake.
 
-        Closing the session instead would cancel requests.
+        The sockets are shut down directly, because closing the HTTP session would cancel the requests in flight.
         """
         for each in self._sockets:
             with suppress(OSError):
@@ -153,7 +164,10 @@ def _describe_connection_error(error: Exception) -> str:
 # --- outside systems --------------------------------------------------------------------------------------------------
 
 _LICENSE_EXEMPT_SYSTEMS = frozenset({"kaching"})
-"""Calls to these systems need no license. Without calls to the license authority, the gate could never open again."""
+"""Calls to these outside systems need no license.
+
+If calls to the license authority were blocked, an expired license could never be renewed.
+"""
 _AGENTS_SYSTEM_NAME = "agents"
 _DEFAULT_PORT_BY_SCHEME = {"http": 80, "https": 443, "nats": 4222, "tls": 4222}
 
@@ -163,11 +177,11 @@ class HostNotFoundError(UnreachableError):
 
 
 class OutboundBlocked(Exception):
-    """Signals that the request was not sent, and gives the reason."""
+    """Signals that an outbound request was not sent, and gives the reason."""
 
 
 class RemoteSystemBusy(OutboundBlocked):
-    """Signals that the system did nothing but ask for a pause of ``seconds``."""
+    """Signals that an outside system did not carry out a request, and asked for a pause of ``seconds`` instead."""
 
     def __init__(self, reason: str, seconds: float) -> None:
         super().__init__(reason)
@@ -175,15 +189,15 @@ class RemoteSystemBusy(OutboundBlocked):
 
 
 Reply = transport.HttpReply
-"""Holds the response to a call, whatever its status."""
+"""Holds an outside system's HTTP response, whatever its status."""
 
 
 class OutboundCall(NamedTuple):
     """Describes one request to an outside system.
 
-    ``project`` is the project that it is sent for, or None for the node itself. ``timeout`` limits the whole call, in
-    seconds. ``complete`` says whether the received part of an event stream is enough. Without it, the stream is read to
-    its end.
+    ``project`` is the project for which the request is sent, or None for the node itself. ``timeout`` limits the whole
+    call, in seconds. If the response is an event stream, ``complete`` says whether the part received so far is enough.
+    Without ``complete``, the stream is read to its end.
     """
 
     system: str
@@ -210,11 +224,7 @@ class OutboundGateway(Protocol):
         ...
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
-        """Check that something may be sent to this address.
-
-        Raises:
-            OutboundBlocked: The rules forbid it.
-        """
+        """Raise ``OutboundBlocked`` unless the outbound rules allow sending to ``system`` at ``url``."""
         ...
 
 
@@ -255,20 +265,29 @@ class OutboundRules:
         self._allowed = frozenset(address.lower().rpartition("/")[2] for address in addresses)
 
     def allow_agents(self, urls: Iterable[str]) -> None:
-        """Permit exactly these agents from now on, beside those that match a pattern."""
+        """Replace the set of discovered agents that this node may call with the agents at ``urls``.
+
+        Agents that match a configured address pattern stay allowed.
+        """
         before, self._discovered = self._discovered, frozenset(map(extract_host_and_port, urls))
         for address in before - self._discovered:  # the next agent at this address has not failed
             self._breakers.pop((_AGENTS_SYSTEM_NAME, address), None)
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
-        """Raise OutboundBlocked unless something may be sent to this address. Count each blocked call."""
+        """Raise ``OutboundBlocked`` unless the rules allow sending to ``system`` at ``url``. Count each blocked
+        call.
+        """
         reason = self._find_block_reason(system, url, project)
         if reason is not None:
             self.counts[system, "blocked"] += 1
             raise OutboundBlocked(f"{system}: {reason}")
 
     def check_proxied_request(self, system: str, url: str) -> None:
-        """Check a proxied request as `permit` does, but allow it even while the system keeps failing."""
+        """Raise ``OutboundBlocked`` unless the list of addresses and the license allow passing a caller's request on to
+        ``url``.
+
+        Unlike `permit`, allow the request even while the system's circuit breaker is open.
+        """
         reason = self._explain_unlisted_address(system, extract_host_and_port(url)) or self._get_license_block_reason(
             None
         )
@@ -277,9 +296,9 @@ class OutboundRules:
             raise OutboundBlocked(f"{system}: {reason}")
 
     def compute_timeout_seconds(self, call: OutboundCall) -> float:
-        """Return the seconds that a permitted call may take.
+        """Return the seconds that a permitted ``call`` may take.
 
-        That is its own timeout, but no longer than the license allows.
+        The result is the call's own timeout, shortened if the license's grace period ends sooner.
         """
         if call.system in _LICENSE_EXEMPT_SYSTEMS:
             return call.timeout
@@ -326,9 +345,9 @@ class OutboundRules:
 
 
 CallSender = Callable[[OutboundCall, float], Awaitable[Reply]]
-"""Sends a permitted call and waits the given number of seconds for the complete response.
+"""Sends a permitted call, and waits the given number of seconds for the complete response.
 
-It raises OSError, aiohttp.ClientError or ValueError if there is none.
+The function raises OSError, aiohttp.ClientError or ValueError if no response arrives.
 """
 HostResolver = Callable[[str], Awaitable[list[str]]]
 """Returns the IP addresses of a host. It raises the same errors as `socket.getaddrinfo`."""
@@ -348,18 +367,19 @@ class OutboundClient:
         self._rules, self._send, self._look_up = rules, send, look_up
 
     def allow_agents(self, urls: Iterable[str]) -> None:
-        """Allow exactly these agents from now on, in addition to those that match a pattern."""
+        """Replace the set of discovered agents that this node may call with the agents at ``urls``.
+
+        Agents that match a configured address pattern stay allowed.
+        """
         self._rules.allow_agents(urls)
 
     async def resolve(self, address: str) -> list[str]:
-        """Resolve a ``host:port`` to every ``ip:port``.
+        """Resolve ``address``, which has the form ``host:port``, to all of its ``ip:port`` addresses.
 
-        Use IPv6 only if there is no IPv4, or servers would count twice.
+        Use IPv6 addresses only if the host has no IPv4 address, so that no server is listed twice.
 
-        Raises:
-            OutboundBlocked: The license allows no outbound traffic.
-            HostNotFoundError: The host has no address.
-            UnreachableError: The lookup failed.
+        Raise ``OutboundBlocked`` if the license allows no outbound traffic, ``HostNotFoundError`` if the host has no
+        address, and ``UnreachableError`` if the lookup has failed.
         """
         host, _, port = address.rpartition(":")
         with suppress(ValueError):
@@ -376,7 +396,7 @@ class OutboundClient:
         return [_format_host_and_port(each, int(port)) for each in [each for each in found if ":" not in each] or found]
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
-        """Raise OutboundBlocked unless something may be sent to this address."""
+        """Raise ``OutboundBlocked`` unless the outbound rules allow sending to ``system`` at ``url``."""
         self._rules.permit(system, url, project)
 
     async def request(self, call: OutboundCall) -> Reply:
@@ -409,7 +429,7 @@ class OutboundClient:
 
 
 def is_busy_reply(reply: Reply) -> bool:
-    """Return whether a system asks for fewer requests. A 503 does so only if it has `Retry-After` (RFC 9110
+    """Return whether ``reply`` asks for fewer requests, which a 429 does, and a 503 with `Retry-After` (RFC 9110
     §15.6.4).
     """
     return reply.status == 429 or (reply.status == 503 and "retry-after" in reply.headers)
@@ -418,7 +438,8 @@ def is_busy_reply(reply: Reply) -> bool:
 class OutboundHttpTransport:
     """Sends HTTP requests to outside systems.
 
-    Each connection serves one request, because an idle one could still send after the license has ended.
+    Each connection serves only one request, because an idle connection could still send data after the license has
+    ended.
     """
 
     def __init__(self, *, proxy: str = "", context: ssl.SSLContext | None = None) -> None:
@@ -455,10 +476,11 @@ class OutboundHttpTransport:
     async def open_proxied_response(
         self, method: str, url: str, headers: Iterable[tuple[str, str]], body: bytes, patience: float
     ) -> aiohttp.ClientResponse:
-        """Send a proxied request, and return the response without reading its body. The caller must close it.
+        """Pass a caller's request on to ``url``, and return the response without reading its body.
 
-        Raises:
-            RequestNotSent, Lost: There is no response.
+        The caller of this method must close the response.
+
+        Raise ``RequestNotSent`` or ``ResponseLost`` if there is no response.
         """
         with translate_aiohttp_errors(url):
             return await self._passing_on.request(
@@ -472,7 +494,7 @@ class OutboundHttpTransport:
             )
 
     async def open_websocket(self, url: str, headers: Iterable[tuple[str, str]]) -> aiohttp.ClientWebSocketResponse:
-        """Open a WebSocket to an outside system. Raise NotSent or Lost if that fails."""
+        """Open a WebSocket to an outside system. Raise ``RequestNotSent`` or ``ResponseLost`` if that fails."""
         with translate_aiohttp_errors(url):
             return await self._passing_on.ws_connect(url, headers=list(headers), proxy=self._proxy)
 
@@ -483,7 +505,10 @@ class OutboundHttpTransport:
 
 
 def _create_client_session(context: ssl.SSLContext | None, per_host: int) -> aiohttp.ClientSession:
-    """Create a session with a limit of connections for each address, or none if it is 0. There is no total limit."""
+    """Create an HTTP session with at most ``per_host`` connections to each address, where 0 means unlimited.
+
+    The total number of connections is not limited.
+    """
     return aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(
             ssl=context or True,

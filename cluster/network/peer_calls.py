@@ -1,8 +1,8 @@
-"""Defines the requests between members, other than those of Raft. They are msgpack over HTTP on the peer port.
+"""Defines the requests between members, other than those of Raft. They are sent as msgpack over HTTP on the peer port.
 
-A `PeerCall` defines the path and the types of the request and the response. It is declared in the module that sends it,
-and the handlers are in cluster/http/peer_app.py. Members of different versions talk to each other, so a path keeps its
-meaning, and a request or a response only gets new fields that have a default.
+A `PeerCall` defines the path and the types of the request and the response. Each call is declared in the module that
+sends it, and the handlers are in cluster/http/peer_app.py. Members of different versions talk to each other, so a path
+must keep its meaning, and every new field of a request or a response must have a default.
 """
 
 from __future__ import annotations
@@ -61,9 +61,11 @@ class PeerCall(Generic[RequestT, ResponseT]):
     async def send_once_connected(
         self, peers: PeerConnections, peer: str, question: Callable[[], RequestT]
     ) -> ResponseT:
-        """Do what ``send_to_peer`` does, but call ``question`` to build the request right before it is sent.
+        """Send a request to the member ``peer``, and return its response.
 
-        Until then, nothing has left this node.
+        Call ``question`` to build the request only once the connection is open.
+
+        So if ``question`` has not been called, the request has certainly not left this node.
         """
 
         async def body() -> AsyncIterator[bytes]:

@@ -1,11 +1,12 @@
 """Listens on the port on which members reach each other.
 
-A connection starts with mutual TLS. The protocol agreed by ALPN (RFC 7301) then decides whether the consensus stream or
-the HTTP server gets it. Both are passed in as protocol factories, so this module knows neither.
+A connection starts with mutual TLS. The protocol agreed by ALPN (RFC 7301) then decides whether the Raft stream or the
+HTTP server gets the connection. Both are passed in as protocol factories, so this module knows neither.
 
-It must never read application data itself, and must only hand over connections from members of this cluster. It closes
-all others: plain TCP, an older TLS version, another certificate authority, a missing certificate, the name of another
-cluster, or an unknown protocol. When an authority is withdrawn, it also closes the connections that it has handed over.
+The module must never read application data itself, and must only hand over connections from members of this cluster. It
+closes every connection with plain TCP, an older TLS version, another certificate authority, a missing certificate, the
+name of another cluster, or an unknown protocol. When a certificate authority is no longer trusted, the module also
+closes the connections that it has handed over.
 """
 
 import asyncio
@@ -28,8 +29,11 @@ _log = structlog.get_logger(__name__)
 
 
 class PeerPort:
-    """Listens, authenticates and hands connections over. Stopping the port leaves the connections it handed over
-    open."""
+    """Listens for connections from other members, authenticates them, and hands each connection to the protocol that it
+    asks for.
+
+    Stopping the port leaves the connections open that were already handed over.
+    """
 
     def __init__(
         self,
@@ -53,7 +57,10 @@ class PeerPort:
         context.on_withdrawal.append(self._close_connections)
 
     async def start(self, host: str, port: int) -> None:
-        """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
+        """Bind to ``host`` and ``port``, and start listening.
+
+        Port 0 picks a free port. Raise OSError if the address cannot be bound.
+        """
         self._server = await open_port(
             lambda: _ProtocolSelector(self),
             host,
@@ -102,7 +109,9 @@ class PeerPort:
 
 
 class _ProtocolSelector(asyncio.Protocol):
-    """Holds a connection between the end of its handshake and the choice of its protocol, within one callback."""
+    """Receives a peer connection when its TLS handshake ends, and at once passes it to the protocol that the
+    ``PeerPort`` selects, or closes it.
+    """
 
     def __init__(self, port: PeerPort) -> None:
         self._port = port

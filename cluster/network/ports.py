@@ -11,13 +11,15 @@ from cluster.runtime import system
 
 _LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
 _FIRST_UNPRIVILEGED_PORT = 1024
-"""Only root may bind a lower port, so ``is_port_in_use`` cannot tell for those."""
+"""Only root may bind a port below this number, so ``is_port_in_use``, which tries to bind the port, cannot test
+such ports.
+"""
 
 
 def is_port_in_use(address: tuple[str, int]) -> bool:
-    """Return whether a program on this machine listens on a loopback address.
+    """Return whether a program on this machine listens on ``address``. Return False unless it is a loopback address.
 
-    Bind the address for a moment, as a node would, without connecting to it.
+    The test binds the address for a moment, as a node would, and does not connect to it.
     """
     host, port = address
     host = "127.0.0.1" if host == "localhost" else host
@@ -31,7 +33,10 @@ def is_port_in_use(address: tuple[str, int]) -> bool:
 
 
 def is_closed_local_port(url: str) -> bool:
-    """Return whether a URL names this machine, and nothing listens on its port. A client can then fail at once."""
+    """Return whether ``url`` names a port of this machine on which nothing listens.
+
+    A client can then fail at once instead of trying to connect.
+    """
     place = urlsplit(url)
     port = place.port or 0
     return (

@@ -9,7 +9,10 @@ from collections.abc import Iterator
 _COMBINING_MARKS_MAX = 30
 ZERO_WIDTH_JOINERS = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 _STRAY_JOINER_PATTERN = re.compile(rf"(?<![^\x00-\x7f])[{ZERO_WIDTH_JOINERS}]+(?![^\x00-\x7f])")
-"""Matches joiners that were copied by mistake. Persian words and emoji need theirs."""
+"""Matches zero-width joiners that have no non-ASCII neighbour, and so were copied by mistake.
+
+Other joiners are kept, because Persian words and emoji need them.
+"""
 
 
 def sanitize_text(value: str) -> str:
@@ -29,8 +32,10 @@ def sanitize_text(value: str) -> str:
 
 
 def _limit_combining_marks(value: str) -> Iterator[str]:
-    """Drop combining marks after the thirtieth on one letter (UAX #15, D3), because the time to sort them grows
-    with the square of their number.
+    """Yield the characters of ``value``, without the combining marks after the thirtieth on one letter (UAX #15, D3).
+
+    The limit is needed because the time that Unicode normalisation takes to sort the marks grows with the square of
+    their number.
     """
     marks = 0
     for each in value:

@@ -1,8 +1,8 @@
 """Serves TLS and plain HTTP at the same address, so that callers can change to TLS one by one.
 
-The first byte of a connection tells which it is, because no HTTP method begins like a TLS handshake. asyncio must know
-that before it creates a transport, and cannot put a byte back. So this module accepts the sockets itself, and peeks at
-the byte.
+The first byte of a connection tells TLS from plain HTTP, because no HTTP method begins like a TLS handshake. asyncio
+must know the kind of connection before it creates a transport, and cannot put a byte back after reading it. So this
+module accepts the sockets itself, and peeks at the first byte.
 """
 
 from __future__ import annotations
@@ -24,7 +24,9 @@ TLS_HANDSHAKE_FIRST_BYTE = b"\x16"
 HANDSHAKE_TIMEOUT_SECONDS = 10.0
 ACCEPTS_PER_ITERATION = 64
 ACCEPT_RETRY_SECONDS = 0.1
-"""No connection is accepted for this long after the system has had no resources for one."""
+"""The port accepts no connection for this many seconds after the operating system has lacked the resources to
+accept a connection.
+"""
 
 _log = structlog.get_logger(__name__)
 
@@ -61,21 +63,28 @@ class TlsPort:
         """The connections that are not handed over yet, the oldest first."""
 
     async def start(self, host: str, port: int) -> None:
-        """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
+        """Bind to ``host`` and ``port``, and start listening.
+
+        Port 0 picks a free port. Raise OSError if the address cannot be bound.
+        """
         self._listening = await open_listening_sockets(host, port)
         self.port = self._listening[0].getsockname()[1]
         for each in self._listening:
             self._start_accepting(each)
 
     def stop_accepting(self) -> None:
-        """Close the port. Connections that were accepted are still handed over."""
+        """Close the listening sockets. Connections that were already accepted are still handed over to their
+        protocols.
+        """
         while self._listening:
             listening = self._listening.pop()
             self._loop.remove_reader(listening.fileno())
             listening.close()
 
     async def stop(self) -> None:
-        """Close the port, and the connections that are not handed over yet."""
+        """Close the listening sockets, and the accepted connections that have not been handed over to a protocol
+        yet.
+        """
         self.stop_accepting()
         for connection in self._waiting.values():
             _shut_down_socket(connection)
@@ -135,6 +144,9 @@ class TlsPort:
 
 
 def _shut_down_socket(connection: socket.socket) -> None:
-    """End a connection. The task that waits for it then sees its end, and closes the socket."""
+    """Shut down ``connection``.
+
+    The task that is waiting for data on the connection then reads its end, and closes the socket.
+    """
     with suppress(OSError):
         connection.shutdown(socket.SHUT_RDWR)

@@ -1,13 +1,13 @@
 """Proposes the transitions that follow from facts and from the passing of time. It runs only on the leader.
 
 Guards read facts, but a new fact changes no state by itself: someone must propose the transition. This module compares
-each project with the facts. It tests on committed state whether a transition that is the node's job would be accepted,
-and if so proposes it with the node's key.
+each project with the facts. It tests on committed state whether an automatic transition would be accepted, and if so
+proposes the transition with the node's key.
 
-Facts undo only what facts did: whatever a person signed stays until a person signs otherwise. The guards enforce that,
-so it holds for every signer.
+An automatic transition may undo only what another automatic transition did. A change that a person has signed stays
+until a person signs another change. The guards enforce that rule, so it holds for every signer.
 
-The idempotency key is ``steward:<transition>:<epoch of the region>``: two nodes that see the same state propose the
+The idempotency key is ``steward:<transition>:<epoch of the region>``, so two nodes that see the same state propose the
 same operation, and it is applied once. At most one batch is in flight, and only proposals that change something are
 sent.
 """
@@ -19,9 +19,9 @@ from math import inf
 from typing import Any, NamedTuple
 
 from cluster.node.automatic_votes import build_council_inputs, is_agent_present
-from cluster.providers.environment import is_from_receiver
+from cluster.providers.environment import is_from_effect_receiver
 from cluster.providers.provider import Leadership
-from cluster.providers.whoosh_settings import PREFIX
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import WakeupSignal
 from swoosh import log_time
 from swoosh.entry import Item
@@ -34,21 +34,26 @@ from swoosh.regions.license import is_license_active
 from swoosh.regions.members import FINISHED
 from swoosh.state import SERVED_REGION_NAMES, AttemptCause, AttemptOutcome, BoardTask, Project, ProjectRegions, Task
 
-PACE_SECONDS = 0.05
-SWEEP_SECONDS = 0.5
-SWEEP_PROJECTS = 200
+CHANGE_CHECK_PAUSE_SECONDS = 0.05
+SWEEP_INTERVAL_SECONDS = 0.5
+PROJECTS_PER_SWEEP = 200
 PROJECTS_BETWEEN_PAUSES = 16
-BATCH_MAX = 64
-GRACE_MS = 60_000
-"""How long agents get to renew their claims after an outage. The slowest renew a claim every 20 s."""
-GAP_MS = 1_500
-"""If this much time passes between two sweeps, the node was frozen or its machine slept, so no agent could reach it."""
+BATCH_PROPOSALS_MAX = 64
+CLAIM_RENEWAL_GRACE_MS = 60_000
+"""Agents get this many milliseconds to renew their claims after an outage of the cluster.
+
+The slowest agents renew a claim every 20 s.
+"""
+SUSPENSION_THRESHOLD_MS = 1_500
+"""If this many milliseconds pass between two checks of the projects, the node was frozen or its machine slept, so
+no agent could reach it.
+"""
 
 
 class ProjectSummary(NamedTuple):
-    """The few values of a project that show cheaply whether an automatic transition may be due.
+    """Holds the few values of a project that show cheaply whether an automatic transition may be due.
 
-    ``health`` is the status in the newest health fact, or None if no fact applies to the environment.
+    ``health`` is the status in the newest health fact, or None if no such fact applies to the project's environment.
     """
 
     regions: ProjectRegions
@@ -57,9 +62,9 @@ class ProjectSummary(NamedTuple):
 
 
 class AutomaticTransition(NamedTuple):
-    """A transition that the leader proposes by itself when it is due.
+    """Describes a transition that the leader proposes by itself when it is due.
 
-    ``may_be_due`` is only a cheap first test. The transition's guards make the decision.
+    ``may_be_due`` is only a cheap first test, and the transition's guards make the decision.
     """
 
     transition: str
@@ -67,14 +72,15 @@ class AutomaticTransition(NamedTuple):
     inputs: Callable[[ProjectRegions, Machine], dict[str, Any]]
 
 
-def _no_inputs(_: ProjectRegions, __: Machine) -> dict[str, Any]:
+def _build_empty_inputs(_: ProjectRegions, __: Machine) -> dict[str, Any]:
     return {}
 
 
 def _should_mark_healthy(summary: ProjectSummary) -> bool:
-    """Return whether ENVIRONMENT_HEALTHY would change the environment's phase, or the content it was found healthy for.
+    """Return whether the transition ENVIRONMENT_HEALTHY may be due, because it would change the environment's phase, or
+    the content hash for which the environment counts as healthy.
 
-    An environment that an operator took out of service stays out of service.
+    Return False for an environment that an operator has taken out of service.
     """
     environment, pinned = summary.regions.environment, summary.regions.ingestion.content_hash
     if not pinned or environment.withdrawn_by:
@@ -108,21 +114,27 @@ AUTOMATIC_TRANSITIONS = (
         lambda _, machine: {"chart_hash": machine.chart.hash},
     ),
     AutomaticTransition(
-        "BOOT_LICENSE_GRANTED", lambda s: s.licensed and s.regions.boot.phase == "LICENSE_CHECK", _no_inputs
+        "BOOT_LICENSE_GRANTED", lambda s: s.licensed and s.regions.boot.phase == "LICENSE_CHECK", _build_empty_inputs
     ),
     AutomaticTransition(
-        "LICENSE_RENEWED", lambda s: s.licensed and s.regions.license.phase in ("GRACE", "EXPIRED"), _no_inputs
+        "LICENSE_RENEWED", lambda s: s.licensed and s.regions.license.phase in ("GRACE", "EXPIRED"), _build_empty_inputs
     ),
     # This comes before the grace period, because a denied license gets none.
     AutomaticTransition(
-        "LICENSE_EXPIRED", lambda s: not s.licensed and s.regions.license.phase in ("ACTIVE", "GRACE"), _no_inputs
+        "LICENSE_EXPIRED",
+        lambda s: not s.licensed and s.regions.license.phase in ("ACTIVE", "GRACE"),
+        _build_empty_inputs,
     ),
-    AutomaticTransition("LICENSE_GRACE", lambda s: not s.licensed and s.regions.license.phase == "ACTIVE", _no_inputs),
+    AutomaticTransition(
+        "LICENSE_GRACE", lambda s: not s.licensed and s.regions.license.phase == "ACTIVE", _build_empty_inputs
+    ),
     AutomaticTransition("COUNCIL_PROFILES_LOADED", _is_council_requested, _build_requested_council_inputs),
     AutomaticTransition(
-        "EXECUTION_QUORUM_LOST", lambda s: s.regions.recovery.phase == "STEADY" and _is_council_seated(s), _no_inputs
+        "EXECUTION_QUORUM_LOST",
+        lambda s: s.regions.recovery.phase == "STEADY" and _is_council_seated(s),
+        _build_empty_inputs,
     ),
-    AutomaticTransition("CONTROL_RECOVERED", lambda s: s.regions.recovery.phase == "RECOVERY", _no_inputs),
+    AutomaticTransition("CONTROL_RECOVERED", lambda s: s.regions.recovery.phase == "RECOVERY", _build_empty_inputs),
     AutomaticTransition(
         "ENVIRONMENT_HEALTHY", _should_mark_healthy, lambda r, _: {"content_hash": r.ingestion.content_hash}
     ),
@@ -134,13 +146,12 @@ AUTOMATIC_TRANSITIONS = (
 )
 
 
-class AutomaticProposals:
-    """Checks all projects in turn, and proposes the transitions that are due.
+class AutomaticProposer:
+    """Checks all projects in turn, and proposes the automatic transitions that are due.
 
-    Args:
-        leadership: signs and submits proposals in this term.
-        boots_default: whether to boot the project ``default`` as well.
-        rejoining_stores: returns {member: incarnation} of the new stores that wait to replace lost ones.
+    ``leadership`` signs and submits proposals in the leader's current term. ``boots_default`` says whether the project
+    ``default`` is booted automatically too. ``rejoining_stores`` returns, by member, the incarnation of each new store
+    that waits to replace a lost store.
     """
 
     def __init__(
@@ -172,7 +183,10 @@ class AutomaticProposals:
             self._bell.wake()
 
     async def run(self) -> None:
-        """Propose the transitions that are due, until cancelled: first for changed projects, then for all in turn."""
+        """Propose the automatic transitions that are due, until cancelled.
+
+        Check the projects that have just changed first, and then all projects in turn.
+        """
         sweep_at = self._clock.monotonic()
         while True:
             if not self._changed_projects:
@@ -181,20 +195,20 @@ class AutomaticProposals:
             changed, self._changed_projects = self._changed_projects, {}
             projects = list(changed)
             if self._clock.monotonic() >= sweep_at:
-                sweep_at = self._clock.monotonic() + SWEEP_SECONDS
+                sweep_at = self._clock.monotonic() + SWEEP_INTERVAL_SECONDS
                 projects += [project for project in self._take_next_sweep_batch() if project not in changed]
             items = await self._collect_due_proposals(projects)
             if items:
                 await self._leadership.submit(items)
             if changed:
-                await self._clock.sleep(PACE_SECONDS)
+                await self._clock.sleep(CHANGE_CHECK_PAUSE_SECONDS)
 
     async def _collect_due_proposals(self, projects: Iterable[str]) -> list[Item]:
         items: list[Item] = []
         registry = self._machine.registry
         licensed = is_license_active(registry.fact("license", registry.cluster_id), self._leadership.now_ms)
         for number, project_id in enumerate(projects, 1):
-            if len(items) >= BATCH_MAX:
+            if len(items) >= BATCH_PROPOSALS_MAX:
                 self._changed_projects[project_id] = None
             elif item := next(self._find_due_proposals(project_id, licensed), None):
                 items.append(item)
@@ -203,18 +217,19 @@ class AutomaticProposals:
         return items
 
     def _take_next_sweep_batch(self) -> list[str]:
-        """Return the next projects of the sweep that visits every project in turn.
+        """Return the ids of the next batch of projects to check, in a sweep that visits every project in turn.
 
-        The projects are listed only once per sweep, because that takes long if there are many.
+        All projects are listed only once per sweep, because listing takes long if there are many projects.
         """
         waiting = self._unswept or self._machine.project_ids()
-        self._unswept = waiting[SWEEP_PROJECTS:]
-        return waiting[:SWEEP_PROJECTS]
+        self._unswept = waiting[PROJECTS_PER_SWEEP:]
+        return waiting[:PROJECTS_PER_SWEEP]
 
     def _find_due_proposals(self, project_id: str, licensed: bool) -> Iterator[Item]:
-        """Yield the signed proposals for a project that the committed state would accept now.
+        """Yield the signed automatic proposals for a project that the committed state would accept now.
 
-        The caller submits only the first, because the others would have to be signed for the new state.
+        The caller submits only the first proposal, because it changes the state for which the other proposals were
+        signed.
         """
         project = self._machine.project(project_id)
         if project is None:
@@ -229,7 +244,7 @@ class AutomaticProposals:
             return
         if project.regions.lifecycle.phase == "TERMINATED":
             return
-        self._track_hold(project)
+        self._track_project_hold(project)
         summary = ProjectSummary(project.regions, licensed, self._get_health_status(project_id, project.regions))
         for automatic in AUTOMATIC_TRANSITIONS:
             if automatic.may_be_due(summary) and (
@@ -240,7 +255,7 @@ class AutomaticProposals:
         for name, behalf in self._find_expired_plan_tasks(project_id, summary.regions):
             yield from self._sign_if_acceptable(project, "EXECUTION_TASK_RELEASED", {"task": name}, behalf=behalf)
         for name, task in self._find_expired_board_claims(project_id, summary.regions):
-            behalf = task.owner if task.owner.startswith(PREFIX) else None
+            behalf = task.owner if task.owner.startswith(WHOOSH_PRINCIPAL_PREFIX) else None
             inputs = {"task": name, "reason": f"{task.agent} was not heard in time", **self._build_lost_lease_inputs()}
             yield from self._sign_if_acceptable(project, "TASK_RETURNED", inputs, behalf=behalf)
         for inputs in self._find_elections_to_restart(summary.regions):
@@ -249,20 +264,21 @@ class AutomaticProposals:
             yield from self._sign_if_acceptable(project, "COUNCIL_ROLE_RELEASED", {"role": role}, behalf=claimant)
 
     def _get_health_status(self, project_id: str, regions: ProjectRegions) -> str | None:
-        """Return the status in the project's newest health fact, or None if there is none.
+        """Return the status in the project's newest health fact, or None if there is no such fact.
 
-        A report of the effect receiver is ignored if the project has no assets.
+        A health fact from the system that receives the environment's effects is ignored if the project has no assets.
         """
         registry = self._machine.registry
         fact = registry.fact("health", project_id)
-        if fact is None or (not regions.environment.assets and is_from_receiver(registry, fact)):
+        if fact is None or (not regions.environment.assets and is_from_effect_receiver(registry, fact)):
             return None
         return str(fact.body["status"])
 
     def _is_default_boot(self, project_id: str, automatic: AutomaticTransition) -> bool:
-        """Return whether this transition boots the project ``default``.
+        """Return whether ``automatic`` is a boot transition of the project ``default``.
 
-        In a development cluster, the first caller does that instead, as the guide of v1.0.0 shows.
+        A development cluster does not propose these transitions, because its first caller boots that project, as the
+        guide of release v1.0.0 shows.
         """
         return project_id == DEFAULT_PROJECT and automatic.transition.startswith("BOOT_")
 
@@ -283,9 +299,11 @@ class AutomaticProposals:
             yield item
 
     def _find_expired_plan_tasks(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, str | None]]:
-        """Yield the council's tasks whose claim may have expired, or whose keyless agent has stopped reporting.
+        """Yield the names of the council's tasks whose claim may have expired, or whose agent has no key of its own and
+        has stopped reporting.
 
-        Each comes with the agent on whose behalf it is released, or with None if the node releases it in its own name.
+        Each name is paired with the agent on whose behalf the task is released, or with None if the node releases the
+        task on its own behalf.
         """
         if regions.execution.phase != "WORK":
             return
@@ -293,7 +311,7 @@ class AutomaticProposals:
         for name, task in regions.execution.tasks.items():
             if task.state == "CLAIMED" and self._has_agent_timed_out(task.owner):
                 yield name, task.owner
-            elif _may_be_expired(task, now_ms) and self._could_agent_report(project_id, 0):
+            elif _may_claim_be_expired(task, now_ms) and self._had_agent_chance_to_report(project_id, 0):
                 yield name, None
 
     def _find_expired_board_claims(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, BoardTask]]:
@@ -301,21 +319,25 @@ class AutomaticProposals:
         reporting."""
         now_ms = self._leadership.now_ms
         for name, task in regions.tasks.entries.iter_matching(_is_claimed):
-            has_ended = task.expires_ms <= now_ms and self._could_agent_report(project_id, task.since_ms)
+            has_ended = task.expires_ms <= now_ms and self._had_agent_chance_to_report(project_id, task.since_ms)
             if has_ended or self._has_agent_timed_out(task.owner):
                 yield name, task
 
     def _build_lost_lease_inputs(self) -> dict[str, Any]:
-        """Build the inputs of TASK_RETURNED that report a lost lease. Before statechart 5, that counts as a failure."""
+        """Build the inputs of TASK_RETURNED which report that an agent has lost the lease of its claim.
+
+        Before statechart version 5, a lost lease counts as a failed attempt.
+        """
         if "TASK_ATTEMPT_RECORDED" not in self._machine.chart.project.transitions:
             return {"failed": True}
         return {"outcome": AttemptOutcome.INTERRUPTED.value, "cause": AttemptCause.LEASE.value}
 
     def _find_elections_to_restart(self, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
-        """Yield the inputs for a new election, if the electors are nodes and the current election is outdated.
+        """Yield the inputs for a new council election, if the electors are the cluster's nodes and the current election
+        is outdated.
 
-        That is so if too few of them still exist, as after a restore, or if one of them was removed by a change of
-        members.
+        An election is outdated if too few of its electors still exist, as after a restore, or if a change of members
+        has removed one of its electors.
         """
         council, registry = regions.council, self._machine.registry
         if council.phase != "ELECT" or council.formation is None:
@@ -339,14 +361,14 @@ class AutomaticProposals:
 
     def _has_agent_timed_out(self, principal: str) -> bool:
         """Return whether the principal is an agent without a key that has not reported for too long."""
-        if not principal.startswith(PREFIX) or is_agent_present(
+        if not principal.startswith(WHOOSH_PRINCIPAL_PREFIX) or is_agent_present(
             self._machine.registry, principal, self._leadership.now_ms
         ):
             return False
         fact = self._machine.registry.fact("agent", principal)
-        return self._could_agent_report("", 0 if fact is None else fact.observed_at)
+        return self._had_agent_chance_to_report("", 0 if fact is None else fact.observed_at)
 
-    def _track_hold(self, project: Project) -> None:
+    def _track_project_hold(self, project: Project) -> None:
         """Track whether a project is on hold, because its agents cannot renew their claims during that time."""
         shape = self._machine.chart.get_statechart(project.id).transitions.get("TASK_RETURNED")
         if shape is not None and any(holds(shape, project)):
@@ -355,18 +377,18 @@ class AutomaticProposals:
             self._hold_ended_ms[project.id] = self._leadership.now_ms
 
     def _detect_suspension(self) -> None:
-        """Detect that this node has not run for a while, and give the agents time to report again.
+        """Detect whether this node's process was frozen or asleep, and if so give the agents time to report again.
 
-        They get as long as the gap lasted, up to GRACE_MS. A fixed time would let a busy node that stalls once a minute
-        keep the claims of dead agents for ever.
+        The agents get as much time as the suspension lasted, up to `CLAIM_RENEWAL_GRACE_MS`. With a fixed time, a busy
+        node that stalls once a minute would keep the claims of dead agents for ever.
         """
         now_ms = self._leadership.now_ms
         gap_ms, self._awake_ms = now_ms - self._awake_ms, now_ms
-        if gap_ms >= GAP_MS:
+        if gap_ms >= SUSPENSION_THRESHOLD_MS:
             self._gap_ended_ms = now_ms
-            self._gap_grace_ends_ms = max(self._gap_grace_ends_ms, now_ms + min(gap_ms, GRACE_MS))
+            self._gap_grace_ends_ms = max(self._gap_grace_ends_ms, now_ms + min(gap_ms, CLAIM_RENEWAL_GRACE_MS))
 
-    def _could_agent_report(self, project_id: str, last_ms: int) -> bool:
+    def _had_agent_chance_to_report(self, project_id: str, last_ms: int) -> bool:
         """Return whether an agent that last reported at ``last_ms`` has had the chance to report again.
 
         No agent can report while there is no leader, while the leader is frozen or asleep, or while the project is on
@@ -376,16 +398,17 @@ class AutomaticProposals:
         if last_ms < self._gap_ended_ms and self._awake_ms < self._gap_grace_ends_ms:
             return False
         since_ms = max(self._began_ms, self._hold_ended_ms.get(project_id, 0))
-        return last_ms >= since_ms or self._leadership.now_ms >= since_ms + GRACE_MS
+        return last_ms >= since_ms or self._leadership.now_ms >= since_ms + CLAIM_RENEWAL_GRACE_MS
 
 
 def _is_claimed(task: BoardTask) -> bool:
     return task.state == "CLAIMED"
 
 
-def _may_be_expired(task: Task, now_ms: int) -> bool:
+def _may_claim_be_expired(task: Task, now_ms: int) -> bool:
     """Return whether a task's claim may have expired.
 
-    This is only a cheap first test. The guard decides by the log entry's timestamp and the last beat.
+    This is only a cheap first test. The transition's guard makes the decision, by the log entry's timestamp and the
+    last recorded beat.
     """
     return task.state == "CLAIMED" and bool(task.expires_beat or (task.expires_ms and task.expires_ms <= now_ms))

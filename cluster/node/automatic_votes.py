@@ -1,13 +1,14 @@
 """Votes on councils that the cluster forms by itself (docs/councils.md#let-the-cluster-form-a-council).
 
-If the proposer names no electors, the members vote. Each votes for what *its own* applied state shows. So a council
-forms only once a majority of replicas has seen an agent present in every planned role. The leader keeps votes in memory
-only, so a node repeats its vote while the election lasts; providers/hmmm_votes.py counts the votes.
+If the proposer of a council names no electors, the cluster's nodes vote. Each node votes for what *its own* applied
+state shows. So a council forms only once a majority of the nodes has seen an agent present in every planned role. The
+leader keeps votes in memory only, so a node repeats its vote while the election lasts. providers/hmmm_votes.py counts
+the votes.
 
 The leader alone does not seat a council, because one key could then seat anybody. Agents that hold no keys do not vote,
 because a node would have to sign for them.
 
-This module must never vote for a set of council members that it has not checked in its own state, nor for a council
+This module must never vote for a set of council members that it has not checked in its own state, or for a council
 whose electors are people.
 """
 
@@ -21,24 +22,24 @@ from msgspec.structs import asdict
 
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.providers.provider import NodeSigner
-from cluster.providers.watchlist import Watchlist
+from cluster.providers.watchlist import ProjectWatchlist
 from cluster.runtime.clock import WakeupSignal
 from swoosh import quorum
 from swoosh.catalog import SharedRegistry
 from swoosh.machine import Applied
 from swoosh.outcome import Refused
 from swoosh.quorum import SubmittedVote
-from swoosh.regions.council import CouncilPoll, build_poll
+from swoosh.regions.council import CouncilPoll, build_council_poll
 from swoosh.state import Council, Formation, ProjectRegions
 
 CHECK_SECONDS, IDLE_SECONDS = 0.25, 60.0
-REPEAT_SECONDS = 2.0
+VOTE_REPEAT_SECONDS = 2.0
 PROJECTS_BETWEEN_PAUSES = 16
 VOTE_TIMEOUT_SECONDS = 2.0
 
 _log = structlog.get_logger(__name__)
 
-SendVote = Callable[[str, SubmittedVote | None, float], Awaitable[TallyResult]]
+VoteSender = Callable[[str, SubmittedVote | None, float], Awaitable[TallyResult]]
 """Sends a vote on a project's council to the leader, as `Submitter.tally_votes` does."""
 
 
@@ -52,11 +53,11 @@ def build_council_inputs(registry: SharedRegistry, roles: tuple[str, ...], forma
         "roles": list(roles),
         "electorate": nodes,
         "threshold": quorum.majority(len(nodes)),
-        "formation": formation_inputs(formation),
+        "formation": build_formation_inputs(formation),
     }
 
 
-def formation_inputs(formation: Formation) -> dict[str, Any]:
+def build_formation_inputs(formation: Formation) -> dict[str, Any]:
     """Convert a `Formation` to the input of a transition. Leave out unset values, which older statecharts refuse."""
     inputs: dict[str, Any] = {"optional_roles": list(formation.optional_roles), "until_ms": formation.until_ms}
     if formation.project_name:
@@ -72,12 +73,12 @@ def is_agent_present(registry: SharedRegistry, principal: str, now_ms: int) -> b
     return (identity is not None and "agent" in identity.roles) or (fact is not None and now_ms < fact.expires_at)
 
 
-class AutomaticVotes:
-    """Watches the councils that are being formed, and votes on them."""
+class AutomaticCouncilVoter:
+    """Watches the councils that are being formed, and casts this node's vote on them."""
 
-    def __init__(self, signer: NodeSigner, send_vote: SendVote) -> None:
+    def __init__(self, signer: NodeSigner, send_vote: VoteSender) -> None:
         self._signer, self._send_vote, self._machine, self._clock = signer, send_vote, signer.machine, signer.clock
-        self._watched = Watchlist()
+        self._watched = ProjectWatchlist()
         self._bell = WakeupSignal()
         self._last_votes: dict[str, tuple[CouncilPoll, float]] = {}
         """The last vote on each project, and when it was sent."""
@@ -127,12 +128,14 @@ class AutomaticVotes:
         return council if council.phase == "ELECT" and council.formation is not None else None
 
     def _find_poll_to_approve(self, project_id: str, council: Council) -> CouncilPoll | None:
-        """Return the poll in which this node may approve the council now.
+        """Return the poll in which this node may vote to approve the council now.
 
-        Return None while a role is open or its agent is missing, or if this node is no elector.
+        Return None if a role is still open, if the agent of a role is not present, or if this node is not an elector.
         """
         registry = self._machine.registry
-        approval = build_poll(project_id, council, quorum.APPROVE_MOTION, registry.cluster.identities.entries.get)
+        approval = build_council_poll(
+            project_id, council, quorum.APPROVE_MOTION, registry.cluster.identities.entries.get
+        )
         if isinstance(approval, Refused) or approval.lacking or self._signer.principal not in approval.electors:
             return None
         now_ms = self._signer.now_ms
@@ -142,4 +145,4 @@ class AutomaticVotes:
 
     def _is_vote_due(self, project_id: str, motion_poll: CouncilPoll) -> bool:
         last_poll, at = self._last_votes.get(project_id, (None, 0.0))
-        return last_poll != motion_poll or self._clock.monotonic() >= at + REPEAT_SECONDS
+        return last_poll != motion_poll or self._clock.monotonic() >= at + VOTE_REPEAT_SECONDS

@@ -1,4 +1,4 @@
-"""The background tasks of a node. An exception in one of them ends the process, so that none fails unnoticed."""
+"""Runs the background tasks of a node. An exception in any task ends the process, so that no task fails unnoticed."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""Caches of the task boards, so that reading a board again costs only as much as its changes.
+"""Caches the task boards of projects, so that reading a board again costs only as much as its changes.
 
-All of it is derived from committed state, and none of it is hashed or stored. It is made when it is first needed.
+All cached data is derived from committed state, and none of it is hashed or stored. Each cache entry is built when it
+is first needed.
 """
 
 from __future__ import annotations
@@ -18,29 +19,34 @@ from swoosh.merkle import MerkleMap
 from swoosh.retention import get_last_erasure
 from swoosh.state import BoardTask, MergeQueue, Project, ProjectUsage, Tasks, as_project
 
-VERSIONS_MAX = 4_096
-"""A node keeps this many earlier versions, of all boards together. Each takes a few KiB, since versions share what they
-have in common."""
-SLICE = 500
-EXAMINED_MAX = 200
-UNUSED = "unused"
-"""The version of a board on which no step was taken yet. It has no hash."""
+BOARD_VERSIONS_MAX = 4_096
+"""A node keeps this many earlier board versions, counted over all projects.
+
+Each version takes only a few KiB, since versions share their unchanged data.
+"""
+TASKS_PER_SLICE = 500
+PROJECTS_PER_SCAN_MAX = 200
+UNUSED_BOARD_VERSION = "unused"
+"""This is the version of a board on which no step has been taken yet.
+
+Such a board has no hash that could serve as its version.
+"""
 
 
-def board_version(project: Project) -> str:
+def get_board_version(project: Project) -> str:
     """Return the version of a project's board, which is the hash of its region `Tasks`."""
-    return project.region_hashes.get("Tasks", UNUSED)
+    return project.region_hashes.get("Tasks", UNUSED_BOARD_VERSION)
 
 
 def _has_board(project: Project) -> bool:
-    return board_version(project) != UNUSED and get_last_erasure(project.regions) is None
+    return get_board_version(project) != UNUSED_BOARD_VERSION and get_last_erasure(project.regions) is None
 
 
-class BoardVersions:
+class BoardVersionCache:
     """Caches the recent versions of each board that has been read on this node.
 
-    From the first read on, it keeps every version that the node applies, and not only those that it serves. So a reader
-    may bring a version that it got from another node.
+    From the first read of a board on, the cache keeps every version that the node applies, and not only the versions
+    that it serves. So a reader may ask for the changes since a version that it got from another node.
     """
 
     def __init__(self) -> None:
@@ -53,11 +59,11 @@ class BoardVersions:
 
     def record_version(self, project: Project) -> None:
         """Record the current version of a project's board, and track the board from now on."""
-        version, last = board_version(project), self._current.get(project.id)
+        version, last = get_board_version(project), self._current.get(project.id)
         self._current[project.id] = version, as_project(project.regions).tasks
         if last is not None and last[0] != version:
             self._earlier[project.id, last[0]] = last[1]
-            if len(self._earlier) > VERSIONS_MAX:
+            if len(self._earlier) > BOARD_VERSIONS_MAX:
                 self._earlier.popitem(last=False)
 
     def forget(self, project_id: str) -> None:
@@ -69,13 +75,15 @@ class BoardVersions:
     def find(self, project: Project, version: str) -> Tasks | None:
         """Return the project's board as it was at a version, or None if this node does not have that version."""
         self.record_version(project)
-        if version == board_version(project):
+        if version == get_board_version(project):
             return as_project(project.regions).tasks
         return self._earlier.get((project.id, version))
 
 
-class IndexedBoards:
-    """Caches the tasks of each board that was read, in the order of their addition and with the SDK's index."""
+class IndexedBoardCache:
+    """Caches the tasks of each board that was read, in the order in which they were added, together with the SDK's
+    task index.
+    """
 
     def __init__(self) -> None:
         self._latest: dict[str, tuple[MerkleMap[BoardTask], IndexedTasks]] = {}
@@ -89,52 +97,56 @@ class IndexedBoards:
     ) -> Generator[None, None, FullBoardSnapshot]:
         """Build a snapshot of the project's board, and yield between steps so that the caller can do other work.
 
-        Later calls do not change the result. With ``keep``, the next call for this project costs only as much as the
-        changes since.
+        The generator returns the snapshot, which later calls do not change.
+
+        With ``keep``, the board's indexed tasks are cached, so that the next call for this project costs only as much
+        as the changes made in between.
         """
         board = as_project(project.regions).tasks
         cached = self._latest.get(project.id)
-        tasks = _apply_changes(*cached, board.entries) if cached else None
+        tasks = _update_indexed_tasks(*cached, board.entries) if cached else None
         if tasks is None:
-            tasks = yield from _build_index(board.entries)
+            tasks = yield from _build_task_index(board.entries)
         if keep:
             self._latest[project.id] = board.entries, tasks
         queue, usage = board.queue or MergeQueue(), board.usage or ProjectUsage()
         return FullBoardSnapshot(BoardSnapshot(board.rules, tasks, council), queue, usage, board.pools or {})
 
 
-def _apply_changes(
+def _update_indexed_tasks(
     before: MerkleMap[BoardTask], tasks: IndexedTasks, entries: MerkleMap[BoardTask]
 ) -> IndexedTasks | None:
-    """Update ``tasks`` with the changes from ``before`` to ``entries``.
+    """Return the indexed ``tasks``, updated with the changes of the board from ``before`` to ``entries``.
 
-    Return None if there are many changes, or if ``entries`` is the older of the two.
+    Return None if the index must be rebuilt instead, because there are many changes or ``entries`` is older than
+    ``before``.
     """
-    changes = dict(islice(entries.changes_since(before), SLICE + 1))
-    if len(changes) > SLICE or None in changes.values():
+    changes = dict(islice(entries.changes_since(before), TASKS_PER_SLICE + 1))
+    if len(changes) > TASKS_PER_SLICE or None in changes.values():
         return None
     return tasks.with_changes(sort_by_task_number(changes)) if changes else tasks
 
 
-def _build_index(entries: MerkleMap[BoardTask]) -> Generator[None, None, IndexedTasks]:
+def _build_task_index(entries: MerkleMap[BoardTask]) -> Generator[None, None, IndexedTasks]:
     unsorted: dict[str, BoardTask] = {}
     remaining = entries.entries()
-    while piece := dict(islice(remaining, SLICE)):
+    while piece := dict(islice(remaining, TASKS_PER_SLICE)):
         unsorted |= piece
         yield
     tasks, index = IndexedTasks(sort_by_task_number(unsorted)), TaskIndex()
     names = list(tasks)
-    for start in range(0, len(names), SLICE):
+    for start in range(0, len(names), TASKS_PER_SLICE):
         yield
-        index = index.with_changes({}, tasks, names[start : start + SLICE])
+        index = index.with_changes({}, tasks, names[start : start + TASKS_PER_SLICE])
     tasks.index = index
     return tasks
 
 
 class ProjectsWithBoards:
-    """Tracks which projects have a board.
+    """Tracks which projects have a task board.
 
-    A node loads a project only when it is needed, so existing boards are found a few at a time.
+    A node loads a project only when it is needed, so the existing boards are found by scanning a few projects at a
+    time.
     """
 
     def __init__(self) -> None:
@@ -143,12 +155,14 @@ class ProjectsWithBoards:
 
     @property
     def names(self) -> list[str]:
-        """The projects found so far, beginning with the one whose board changed last."""
+        """Return the ids of the projects with a board that were found so far, beginning with the project whose
+        board changed last.
+        """
         return list(reversed(self._names))
 
     @property
     def is_complete(self) -> bool:
-        """Whether all projects were examined."""
+        """Return whether all projects have been scanned for a board."""
         return self._unexamined == []
 
     def record_change(self, project_id: str) -> None:
@@ -161,13 +175,14 @@ class ProjectsWithBoards:
         self._names.pop(project_id, None)
 
     def scan_next_projects(self, machine: Machine) -> Generator[None, None, None]:
-        """Check the next ``EXAMINED_MAX`` projects for a board, and yield after each.
+        """Check the next ``PROJECTS_PER_SCAN_MAX`` projects for a board, and yield after each project so that the
+        caller can pause.
 
         The scan covers the projects that existed at the first call.
         """
         if self._unexamined is None:
             self._unexamined = machine.project_ids()
-        for _ in range(EXAMINED_MAX):
+        for _ in range(PROJECTS_PER_SCAN_MAX):
             if not self._unexamined:
                 return
             project = machine.project(self._unexamined.pop())

@@ -1,9 +1,10 @@
-"""Fetches the log for a node that Raft does not serve: a new node, or a member of a configuration that has ended.
+"""Fetches the log for a node that Raft does not serve: a new node, or a member of a membership configuration that has
+ended.
 
 Any node serves the entries that it has applied, even a node that was removed. Those entries are committed, so it does
 not matter where they come from, and fetching them acknowledges nothing. A batch never goes past a seal, which is the
-entry that ends a configuration, and a removed node gets nothing from after its removal. If no log reaches back far
-enough, the node installs a snapshot.
+entry that ends a membership configuration, and a removed node gets no entries from after its removal. If no node's log
+reaches back far enough, the fetching node installs a snapshot.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
-from cluster.node.greetings import Greetings
+from cluster.node.greetings import GreetingExchange
 from cluster.raft.driver import Raft
 from cluster.raft.install import SnapshotInstaller
 from cluster.raft.journal import RaftEntry
@@ -21,32 +22,38 @@ from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh.machine import Machine
 from swoosh.state import MembersRegion
 
-FETCH_SECONDS = 5.0
+FETCH_TIMEOUT_SECONDS = 5.0
 POLL_SECONDS = 0.1
-"""The pause between two fetches of a node that has caught up. It is short, because writes pause longer if the node lags
-behind at the seal."""
-IDLE_SECONDS = 60.0
+"""A node that has caught up pauses for this many seconds between two fetches of log entries.
+
+The pause is short because a change of members blocks writes for longer if the node lags behind when the change is
+sealed.
+"""
+IDLE_POLL_SECONDS = 60.0
 
 
 class FetchedEntries(msgspec.Struct, frozen=True):
-    """The log entries from the requested index on, and the first index that the sender's log still has."""
+    """Holds the log entries from the requested index on, and the first index that the sender's log still has."""
 
     entries: list[RaftEntry]
     first_index: int
 
 
-FETCH = PeerCall[int, FetchedEntries]("/peer/members/entries", Decoder(int), Decoder(FetchedEntries))
-"""The request holds the last index that its sender has applied."""
+FETCH_ENTRIES_CALL = PeerCall[int, FetchedEntries]("/peer/members/entries", Decoder(int), Decoder(FetchedEntries))
+"""This peer call fetches committed log entries.
+
+Its request holds the last log index that the requesting node has applied.
+"""
 
 
-class CatchUp:
+class LogCatchUp:
     """Fetches committed log entries from other nodes outside of Raft, and serves such requests from other nodes."""
 
     def __init__(
         self,
         raft: Raft,
         machine: Machine,
-        greetings: Greetings,
+        greetings: GreetingExchange,
         installer: SnapshotInstaller,
         peers: PeerConnections,
         clock: Clock,
@@ -59,24 +66,24 @@ class CatchUp:
         return self._machine.registry.cluster.members
 
     def serve_entries(self, peer: str, applied: int) -> FetchedEntries:
-        """Return the next committed entries for a peer that has applied the log up to the index ``applied``."""
+        """Return the next committed log entries for ``peer``, which has applied the log up to the index ``applied``."""
         members, raft = self._members, self._raft
         last = (members.retired or {}).get(peer, raft.applied_index)
         next_seal = next((seal for seal in members.seals or () if seal > applied), last)
         return FetchedEntries(raft.read_committed(applied, min(last, next_seal)), raft.first_index)
 
     async def run(self) -> None:
-        """Fetch entries whenever there is a node to fetch them from, until cancelled."""
+        """Fetch log entries whenever another node can provide them, until cancelled."""
         while True:
             if not await self._fetch_batch():
                 await self._greetings.bell.wait_for_wakeup(
-                    self._clock, POLL_SECONDS if self._list_sources() else IDLE_SECONDS
+                    self._clock, POLL_SECONDS if self._list_source_nodes() else IDLE_POLL_SECONDS
                 )
 
-    def _list_sources(self) -> list[str]:
-        """Return the nodes to fetch from, the most advanced first.
+    def _list_source_nodes(self) -> list[str]:
+        """Return the nodes from which to fetch log entries, the most advanced first.
 
-        A voting member fetches only from nodes that know a later configuration.
+        A voting member fetches only from nodes that know a later membership configuration than it does.
         """
         members, greetings = self._members, self._greetings.received
         retired, min_epoch = members.retired or {}, members.config_epoch + self._raft.is_voter
@@ -92,19 +99,19 @@ class CatchUp:
         """
         raft, greetings = self._raft, self._greetings.received
         cut_at: list[int] = []
-        for peer in self._list_sources():
+        for peer in self._list_source_nodes():
             applied = raft.applied_index
             try:
                 fetched = await run_with_timeout(
-                    self._clock, FETCH_SECONDS, FETCH.send_to_peer(self._peers, peer, applied)
+                    self._clock, FETCH_TIMEOUT_SECONDS, FETCH_ENTRIES_CALL.send_to_peer(self._peers, peer, applied)
                 )
             except (UnreachableError, TimeoutError):
                 fetched = FetchedEntries([], 0)
-            if applied != raft.applied_index or peer not in self._list_sources():
+            if applied != raft.applied_index or peer not in self._list_source_nodes():
                 return True  # this node has moved on meanwhile
             if len(fetched.entries) > 1:
-                raft.apply_fetched(fetched.entries)
-                return any(greetings[each].applied > raft.applied_index for each in self._list_sources())
+                raft.apply_fetched_entries(fetched.entries)
+                return any(greetings[each].applied > raft.applied_index for each in self._list_source_nodes())
             if fetched.entries:  # the peer is not ahead of this node
                 break
             del greetings[peer]  # until its next greeting

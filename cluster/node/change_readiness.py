@@ -1,8 +1,8 @@
-"""Checks on the leader whether a change of members may proceed, and shows operators what it waits for.
+"""Checks on the leader whether a change of members may proceed, and shows operators what the change waits for.
 
 The seal, which is the log entry that ends the old configuration, cannot be undone, and the cluster stands still if the
-next members cannot elect a leader. So all of them must be running, up to date, and able to reach each other. These
-checks protect availability; safety does not depend on them.
+members of the new configuration cannot elect a leader. So all of those members must be running, up to date, and able to
+reach each other. These checks protect availability, and safety does not depend on them.
 """
 
 from __future__ import annotations
@@ -11,7 +11,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from cluster.node.greetings import Greeting, GreetingFailure, GreetingResponse
-from cluster.proposals.chart_support import ACTIVATION, Objection, extract_cluster_commands, supports_chart
+from cluster.proposals.chart_support import (
+    CHART_ACTIVATION_TRANSITION,
+    LeaderObjection,
+    extract_cluster_commands,
+    supports_chart,
+)
 from cluster.raft.wire import Hello
 from swoosh.entry import Item
 from swoosh.hlc import duration_text
@@ -19,13 +24,18 @@ from swoosh.machine import Machine
 from swoosh.regions.members import BEGUN, SEALED
 from swoosh.state import MemberChange
 
-GUARD = "members_ready"
+MEMBERS_READY_GUARD = "members_ready"
 
 
-def find_obstacle(
+def explain_unready_member(
     node: str, answer: GreetingResponse | GreetingFailure, change: MemberChange, skew_max_us: int
 ) -> str | None:
-    """Return why one of the next members is not ready for the change to be sealed, or None if it is ready."""
+    """Return why ``node``, a member of the new configuration, is not ready for ``change`` to be sealed.
+
+    Return None if it is ready.
+
+    ``answer`` is the result of the last greeting sent to that node.
+    """
     return (
         answer.reason
         if isinstance(answer, GreetingFailure)
@@ -51,12 +61,12 @@ def _list_obstacles(node: str, answer: GreetingResponse, change: MemberChange, s
         yield f"reports that {other} {reason}"
 
 
-class ChangeReadiness:
-    """Decides from this node's greetings whether the next members are ready for a change of members.
+class MemberChangeReadiness:
+    """Decides whether the members of the new configuration are ready for a change of members, from their responses to
+    this node's greetings.
 
-    Args:
-        answer_of: returns the result of the last greeting to a node (`Greetings.last_result`).
-        builds: returns what each member reported about its build, or None for a member that is out of reach.
+    ``answer_of`` returns the result of the last greeting to a node (`Greetings.last_result`). ``builds`` returns what
+    each member has reported about its build, or None for a member that is out of reach.
     """
 
     def __init__(
@@ -85,17 +95,17 @@ class ChangeReadiness:
             "waiting_for": self._find_unready_members(change),
             "ready": self._describe_ready_members(change),
             "differences": {node: greeting.differing for node, greeting in self._collect_greetings(change.adding)},
-            "secrets": self._list_secrets(),
+            "secrets": self._list_secret_config_keys(),
         }
 
-    def find_objection(self, item: Item) -> Objection | None:
+    def find_objection(self, item: Item) -> LeaderObjection | None:
         """Return why a change of members forbids appending this item to the log now, or None if it does not."""
         reasons = [
             reason
             for command in extract_cluster_commands(item, self._machine.chart)
             for reason in self._list_objection_reasons(*command)
         ]
-        return Objection(GUARD, "; ".join(reasons)) if reasons else None
+        return LeaderObjection(MEMBERS_READY_GUARD, "; ".join(reasons)) if reasons else None
 
     def _list_objection_reasons(self, transition: str, inputs: Mapping[str, Any]) -> Iterator[str]:
         members = self._machine.registry.cluster.members
@@ -106,15 +116,17 @@ class ChangeReadiness:
             yield from (f"{node} {reason}" for node, reason in waiting.items())
             if not waiting and inputs.get("ready") != self._describe_ready_members(members.change):
                 yield "the next members have other stores or keys than the seal names"
-        elif transition == ACTIVATION and members.change:
+        elif transition == CHART_ACTIVATION_TRANSITION and members.change:
             yield "a change of members is in progress; finish or cancel it first"
-        elif transition == ACTIVATION and (members.seals or members.retired):
+        elif transition == CHART_ACTIVATION_TRANSITION and (members.seals or members.retired):
             chart = self._machine.build.find_by_hash(str(inputs.get("chart_hash")))
             if chart is not None and SEALED not in chart.cluster.transitions:
                 yield f"this cluster has had a change of members, which statechart {chart.version} does not know"
 
     def _find_outdated_members(self) -> dict[str, str]:
-        """Return the members that have gone back to a release without the active statechart, each with a reason."""
+        """Return the members that were downgraded to a release which lacks the active statechart, each with a
+        reason to show to the operator.
+        """
         in_force = self._machine.registry.cluster.chart.chart_hash
         older = [
             node for node, hello in self._builds().items() if hello is not None and not supports_chart(hello, in_force)
@@ -122,13 +134,16 @@ class ChangeReadiness:
         return dict.fromkeys(sorted(older), "runs an older release; upgrade it")
 
     def _find_unready_members(self, change: MemberChange) -> dict[str, str]:
-        """Return the next members that are not ready, each with the reason.
+        """Return the members of the new configuration that are not ready for ``change``, each with the reason.
 
-        If some nodes do not respond, the reasons of the others are left out, since they would mostly report the same.
+        If some nodes do not respond, only those nodes and outdated members are listed, since the other nodes would
+        mostly report that they cannot reach them.
         """
         answers = {node: self._answer_of(node) for node in change.members}
         silent = {node: answer.reason for node, answer in answers.items() if isinstance(answer, GreetingFailure)}
-        obstacles = {node: find_obstacle(node, answer, change, self._skew_max_us) for node, answer in answers.items()}
+        obstacles = {
+            node: explain_unready_member(node, answer, change, self._skew_max_us) for node, answer in answers.items()
+        }
         return (
             silent or {node: reason for node, reason in obstacles.items() if reason}
         ) | self._find_outdated_members()
@@ -137,8 +152,11 @@ class ChangeReadiness:
         answers = {node: self._answer_of(node) for node in sorted(nodes)}
         return [(node, answer.greeting) for node, answer in answers.items() if isinstance(answer, GreetingResponse)]
 
-    def _list_secrets(self) -> list[str]:
-        """Return the keys of the present members' configurations that name secrets, as far as the members respond."""
+    def _list_secret_config_keys(self) -> list[str]:
+        """Return the configuration keys that hold secrets on the current members.
+
+        Members that do not respond are left out.
+        """
         greetings = self._collect_greetings(self._machine.registry.cluster.members.nodes)
         return sorted({key for _, greeting in greetings if greeting.settings for key in greeting.settings.secrets})
 
@@ -147,5 +165,5 @@ class ChangeReadiness:
             node: {"incarnation": answer.greeting.incarnation, "principal": answer.greeting.principal}
             for node in change.members
             if isinstance(answer := self._answer_of(node), GreetingResponse)
-            and find_obstacle(node, answer, change, self._skew_max_us) is None
+            and explain_unready_member(node, answer, change, self._skew_max_us) is None
         }

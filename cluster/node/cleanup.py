@@ -1,18 +1,18 @@
-"""After the erasure of a project, removes every older copy of it from this node.
+"""Removes every older copy of a project from this node after the project has been erased.
 
-The erasure itself only changes the state. Its text is still in the log, in snapshots, in the history, in refusals and
-in RocksDB's files. Each node removes these by itself, whenever its store has an erasure that is newer than its last
-cleanup. So it makes no difference whether the node was down, has installed a snapshot, is new or was restored. A
-cleanup that is interrupted starts again.
+The erasure itself only changes the state. The project's text is still in the log, in snapshots, in the history, in
+stored refusals and in RocksDB's files. Each node removes these copies by itself, whenever its store has an erasure that
+is newer than its last cleanup. So it makes no difference whether the node was down, has installed a snapshot, is new or
+was restored. A cleanup that is interrupted starts again.
 
 The order matters:
 
 1. The log must keep its last two entries, and the entry of the erasure may hold other steps of the project. So the
-   leader adds entries until two follow it.
-2. A new snapshot replaces all others, so that a peer that lacks the deleted entries has one to install.
+   leader adds entries until two entries follow the erasure.
+2. A new snapshot replaces all others, so that a peer that lacks the deleted entries has a snapshot to install.
 3. The log is cut right after the erasure, at the same entry on every node. The refusals are deleted.
-4. The store is compacted, once the disk has room for that. All nodes get here at the same moment.
-5. The snapshot of step 2 shares the files from before the compaction, so another replaces it.
+4. The store is compacted, once the disk has room for the compaction. All nodes reach this step at the same moment.
+5. The snapshot of step 2 shares the files from before the compaction, so another snapshot replaces it.
 """
 
 from __future__ import annotations
@@ -32,17 +32,20 @@ from cluster.raft.install import SnapshotInstaller
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.storage import layout
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from cluster.storage.purge import Purger
 from cluster.storage.snapshots import SnapshotTaker
 from cluster.storage.store import Store
 from swoosh.entry import HashRequestItem
 from swoosh.machine import Applied, Machine
 
-ENTRIES_AFTER = 2
+ENTRIES_AFTER_ERASURE = 2
 POLL_SECONDS = 0.1
-PEERS_SECONDS = 10.0
-"""How long a leader keeps its log for connected peers that do not have the erasure yet. Then they need a snapshot."""
+LAGGING_PEER_WAIT_SECONDS = 10.0
+"""A leader waits this many seconds before it cuts its log, if connected peers do not have the erasure's entry yet.
+
+Peers that still lack the entry must then install a snapshot.
+"""
 RETRY_SECONDS = 30.0
 IDLE_SECONDS = 3_600.0
 PROJECTS_BETWEEN_PAUSES = 64
@@ -51,7 +54,7 @@ _log = structlog.get_logger(__name__)
 
 
 class CleanupStage(StrEnum):
-    """The stage that a node's cleanup after the newest erasure has reached."""
+    """Lists the stages of a node's cleanup after the erasure of a project."""
 
     WAITING = "waiting for the leader"
     SNAPSHOT = "replacing snapshots and history"
@@ -62,11 +65,12 @@ class CleanupStage(StrEnum):
 
 
 class CleanupProgress(msgspec.Struct, frozen=True):
-    """How far a node has got with removing its copies of erased projects.
+    """Says how far a node has got with removing its copies of erased projects.
 
-    ``erased_at`` is the log index of the newest erasure that the node has applied, and ``cleaned`` that of the last
-    erasure after which it has cleaned up; both are 0 for none. ``error`` says why the last attempt failed. If
-    that was for lack of disk space, ``needs_free_bytes`` says how much must be free.
+    ``erased_at`` is the log index of the newest erasure that the node has applied. ``cleaned`` is the log index of the
+    last erasure after which the node has cleaned up. Each is 0 if there is no such erasure. ``error`` says why the last
+    attempt to clean up failed. If the attempt failed for lack of disk space, ``needs_free_bytes`` says how many bytes
+    must be free.
     """
 
     erased_at: int = 0
@@ -77,12 +81,12 @@ class CleanupProgress(msgspec.Struct, frozen=True):
 
     @property
     def is_pending(self) -> bool:
-        """Whether the node may still hold erased data."""
+        """Return whether the node may still hold data of an erased project."""
         return self.cleaned < self.erased_at
 
     @property
     def problem(self) -> str | None:
-        """A message that describes the unfinished cleanup, or None if none is pending."""
+        """Return a message that describes the unfinished cleanup, or None if no cleanup is pending."""
         if not self.is_pending:
             return None
         doing = f"failed, and is tried again: {self.error}" if self.error else f"is not finished: {self.stage}"
@@ -91,8 +95,8 @@ class CleanupProgress(msgspec.Struct, frozen=True):
         )
 
 
-class _NoRoom(Exception):
-    """Raised before a compaction for which the disk has no room."""
+class _NoRoomForCompaction(Exception):
+    """Signals that the disk lacks the free space for compacting the store."""
 
     def __init__(self, required: int, free: int) -> None:
         super().__init__(
@@ -102,7 +106,7 @@ class _NoRoom(Exception):
         self.required = required
 
 
-class Cleanup:
+class ErasureCleanup:
     """Removes this node's older copies of a project after the project has been erased."""
 
     def __init__(
@@ -130,7 +134,7 @@ class Cleanup:
 
     @property
     def progress(self) -> CleanupProgress:
-        """How far this node has got with the cleanup after the newest erasure."""
+        """Return how far this node has got with the cleanup after the newest erasure of a project."""
         erased_at = self._store.erased_at
         stage = self._stage if self._cleaned < erased_at else CleanupStage.DONE
         return CleanupProgress(erased_at, self._cleaned, stage, self._error, self._needs_free_bytes)
@@ -149,7 +153,7 @@ class Cleanup:
                 await self._erased.wait_for_wakeup(self._clock, IDLE_SECONDS)
 
     async def wait_until_idle(self) -> None:
-        """Wait until no work on the store is running.
+        """Wait until the cleanup has no operation running on the store's files.
 
         Call this after cancelling ``run`` and before closing the store.
         """
@@ -159,22 +163,22 @@ class Cleanup:
         began = self._clock.monotonic()
         _log.info("cleaning up after an erasure", index=erased_at)
         self._enter_stage(CleanupStage.WAITING)
-        while self._machine.position.index < erased_at + ENTRIES_AFTER:
+        while self._machine.position.index < erased_at + ENTRIES_AFTER_ERASURE:
             self._append_empty_entry()
             await self._clock.sleep(POLL_SECONDS)
 
         self._enter_stage(CleanupStage.SNAPSHOT)
-        async with self._snapshots.replace_all(self._machine):
+        async with self._snapshots.replace_all_snapshots(self._machine):
             await self._purger.remove_history(erased_at)
 
         self._enter_stage(CleanupStage.LOG)
         await self._cut_log(erased_at + 1)
         await self._wait_until(lambda: self._raft.stalled_s is None)
-        self._store.forget_refusals()
+        self._store.delete_all_refusals()
 
         self._enter_stage(CleanupStage.COMPACTING)
         await self._retry_until_done(
-            partial(self._purger.compact, await self._find_erased_projects(), self._require_room)
+            partial(self._purger.compact, await self._find_erased_projects(), self._require_free_disk_space)
         )
 
         self._enter_stage(CleanupStage.FILES)
@@ -198,11 +202,11 @@ class Cleanup:
             self._proposals.enqueue_note(HashRequestItem(), on_done)
 
     async def _cut_log(self, first: int) -> None:
-        """Delete the log entries before ``first``.
+        """Delete the log entries before the index ``first``.
 
-        Wait until the deletion is written, so that a compaction drops them.
+        Wait until the deletion is written to the store, so that a later compaction drops those entries from the files.
         """
-        raft, deadline = self._raft, self._clock.monotonic() + PEERS_SECONDS
+        raft, deadline = self._raft, self._clock.monotonic() + LAGGING_PEER_WAIT_SECONDS
 
         def may_cut() -> bool:
             is_needed = any(peer.reachable and peer.match_index < first for peer in raft.peers())
@@ -212,23 +216,23 @@ class Cleanup:
             await self._wait_until(may_cut)
             raft.cut_before(first)
         await self._wait_until(
-            lambda: next(self._store.kv.iterate(Family.LOG, end=layout.encode_number(first)), None) is None
+            lambda: next(self._store.kv.iterate(ColumnFamily.LOG, end=layout.encode_number(first)), None) is None
         )
 
     async def _find_erased_projects(self) -> list[str]:
         """Return the projects that were erased since the last cleanup."""
         erased = []
         for number, project in enumerate(self._machine.project_ids(), 1):
-            if (erasure := self._store.erasure(project)) is not None and erasure.index > self._cleaned:
+            if (erasure := self._store.read_erasure(project)) is not None and erasure.index > self._cleaned:
                 erased.append(project)
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await self._clock.sleep(0)
         return erased
 
-    def _require_room(self, work_bytes: int) -> None:
-        required = self._disk.compute_required_free(work_bytes)
+    def _require_free_disk_space(self, work_bytes: int) -> None:
+        required = self._disk.compute_required_free_bytes(work_bytes)
         if self._disk.free_bytes < required:
-            raise _NoRoom(required, self._disk.free_bytes)
+            raise _NoRoomForCompaction(required, self._disk.free_bytes)
         if self._needs_free_bytes:
             self._error = self._needs_free_bytes = None
 
@@ -237,10 +241,10 @@ class Cleanup:
             self._scrubber.restart_pass()
         while await self._purger.has_obsolete_files():
             await self._clock.sleep(POLL_SECONDS)
-        async with self._snapshots.replace_all(self._machine):
+        async with self._snapshots.replace_all_snapshots(self._machine):
             oldest_clean = self._machine.position.index
         exits.failpoint("cleanup.replaced")
-        await self._installer.discard_partial()
+        await self._installer.discard_partial_download()
         await self._retry_until_done(partial(self._purger.remove_leftovers, erased_at, oldest_clean))
 
     async def _retry_until_done(self, work: Callable[[], Awaitable[None]]) -> None:
@@ -248,11 +252,11 @@ class Cleanup:
         while True:
             try:
                 await work()
-            except _NoRoom as lack:
+            except _NoRoomForCompaction as lack:
                 if not self._needs_free_bytes:
                     _log.warning("the cleanup after an erasure waits for disk space", needs_mib=lack.required // MIB)
                 self._error, self._needs_free_bytes = str(lack), lack.required
-                await self._wait_for_room(lack.required)
+                await self._wait_for_free_disk_space(lack.required)
             except OSError as error:
                 self._error = str(error)
                 _log.warning("the cleanup after an erasure failed", reason=self._error)
@@ -261,8 +265,11 @@ class Cleanup:
                 self._error = None
                 return
 
-    async def _wait_for_room(self, required: int) -> None:
-        """Wait until so much is free. The need may shrink too, so return after the usual pause at the latest."""
+    async def _wait_for_free_disk_space(self, required: int) -> None:
+        """Wait until the disk has ``required`` free bytes.
+
+        Return after `RETRY_SECONDS` at the latest, because the required amount may have shrunk meanwhile.
+        """
         deadline = self._clock.monotonic() + RETRY_SECONDS
         await self._wait_until(lambda: self._disk.free_bytes >= required or self._clock.monotonic() >= deadline)
 

@@ -1,12 +1,14 @@
 """Measures what occupies a node's disk, and forecasts when the disk will be full.
 
-The forecast follows the free space, so it includes what other programs write to the same file system. That space rises
-and falls with each compaction and snapshot, and it is the low points that fill a disk. So a period is cut into thirds,
-and the disk counts as filling only if each third has a lower low point than the one before. The slower of the two
-declines is the rate: one large file, or one compaction, is no trend.
+The forecast follows the free space, so it includes what other programs write to the same file system. The free space
+rises and falls with each compaction and snapshot, and its low points decide when the disk is full. So the observed
+period is cut into thirds, and the disk counts as filling only if each third has a lower low point than the previous
+third. The slower of the two declines is the fill rate, so that one large file or one compaction does not count as a
+trend.
 
-The period is the last day, which evens out busy and quiet hours. The last hour counts instead if it is faster and has
-reached a new low, so that a flood shows soon. Nothing is stored: after a start, the forecast begins anew.
+The observed period is the last day, which evens out busy and quiet hours. The last hour is used instead if the disk has
+filled faster in that hour and has reached a new low, so that a flood of writes shows soon. Nothing is stored, so the
+forecast begins anew when the node starts.
 """
 
 from __future__ import annotations
@@ -23,27 +25,31 @@ from cluster.storage.disk_usage import DiskUsage
 
 MINUTE_SECONDS = 60
 HOUR_MINUTES, DAY_MINUTES = 60, 1_440
-KNOWN_AFTER_MINUTES = 15
-FREED_FACTOR = 1.1
-"""With this much more free space than at any time of the last day, somebody has made room. The past then misleads."""
-MEASURE_SECONDS = 15.0
-MEASURING_SHARE = 0.01
-"""At most this share of the time goes into measuring, however many files there are."""
+FORECAST_MINUTES_MIN = 15
+FREED_SPACE_FACTOR = 1.1
+"""If the free space exceeds the last day's highest sample by this factor, somebody has freed space.
+
+The earlier samples would then mislead the forecast, so they are dropped.
+"""
+MEASURE_INTERVAL_SECONDS = 15.0
+MEASURING_TIME_SHARE_MAX = 0.01
+"""At most this share of the node's time is spent on measuring its disk usage, however many files there are."""
 
 
-class Trend(StrEnum):
-    """Whether a disk is filling."""
+class DiskTrend(StrEnum):
+    """Says whether a disk is filling."""
 
     UNKNOWN = "unknown"
     NOT_GROWING = "not_growing"
     GROWING = "growing"
 
 
-class DiskSpace:
-    """Holds the last measured usage of a node's disk, and the forecast for it. Reading them costs nothing.
+class DiskSpaceForecaster:
+    """Holds the last measured usage of a node's disk, and forecasts when the disk will be full.
 
-    Args:
-        min_free_bytes: the disk counts as full below this many free bytes.
+    Reading these values does not access the disk.
+
+    The disk counts as full if fewer than ``min_free_bytes`` are free.
     """
 
     def __init__(self, clock: Clock, *, min_free_bytes: int) -> None:
@@ -54,7 +60,7 @@ class DiskSpace:
         self._minute_ends = clock.monotonic() + MINUTE_SECONDS
         self.usage: DiskUsage | None = None
         """None until it has been measured."""
-        self.trend = Trend.UNKNOWN
+        self.trend = DiskTrend.UNKNOWN
         self.bytes_per_second = 0.0
 
     async def run(self, measure: Callable[[], Awaitable[DiskUsage]]) -> None:
@@ -62,7 +68,9 @@ class DiskSpace:
         while True:
             began = self._clock.monotonic()
             self.usage = await measure()
-            await self._clock.sleep(max(MEASURE_SECONDS, (self._clock.monotonic() - began) / MEASURING_SHARE))
+            await self._clock.sleep(
+                max(MEASURE_INTERVAL_SECONDS, (self._clock.monotonic() - began) / MEASURING_TIME_SHARE_MAX)
+            )
 
     def add_sample(self, free_bytes: int) -> None:
         """Add the current free space to the forecast. Call this several times a minute."""
@@ -71,23 +79,26 @@ class DiskSpace:
             return
         minutes = 1 + int(late // MINUTE_SECONDS)  # more than one if the process was frozen
         self._minute_ends += minutes * MINUTE_SECONDS
-        if self._low > FREED_FACTOR * max(self._lows, default=0):
+        if self._low > FREED_SPACE_FACTOR * max(self._lows, default=0):
             del self._lows[:]
         self._lows.extend([self._low] * min(minutes, DAY_MINUTES))
         del self._lows[:-DAY_MINUTES]
         self._low = None
-        if len(self._lows) < KNOWN_AFTER_MINUTES:
-            self.trend, self.bytes_per_second = Trend.UNKNOWN, 0.0
+        if len(self._lows) < FORECAST_MINUTES_MIN:
+            self.trend, self.bytes_per_second = DiskTrend.UNKNOWN, 0.0
         else:
             self.bytes_per_second = _estimate_fill_rate(self._lows)
-            self.trend = Trend.GROWING if self.bytes_per_second else Trend.NOT_GROWING
+            self.trend = DiskTrend.GROWING if self.bytes_per_second else DiskTrend.NOT_GROWING
 
     @property
     def seconds_left(self) -> float | None:
-        """The time until the disk is full: infinite if it is not filling, None if that is not known yet."""
-        if self.trend is Trend.GROWING:
+        """Return the estimated seconds until the disk is full.
+
+        The result is infinite if the disk is not filling, and None if there are too few samples.
+        """
+        if self.trend is DiskTrend.GROWING:
             return max(0, min(self._lows[-HOUR_MINUTES:]) - self._min_free_bytes) / self.bytes_per_second
-        return None if self.trend is Trend.UNKNOWN else math.inf
+        return None if self.trend is DiskTrend.UNKNOWN else math.inf
 
     def build_status(self) -> dict[str, Any]:
         """Build the fields about disk usage and its forecast for `GET /health`."""
@@ -102,16 +113,19 @@ class DiskSpace:
 
 
 def _estimate_fill_rate(lows: Sequence[int]) -> float:
-    """Estimate the bytes per second by which the free space shrinks. Return 0 if it does not shrink."""
+    """Estimate the bytes per second by which the free disk space shrinks, from ``lows``, the lowest free space of
+    each minute. Return 0 if the space does not shrink.
+    """
     hour, before = lows[-HOUR_MINUTES:], lows[:-HOUR_MINUTES]
     is_new_low = min(hour) < min(before, default=0)
     return max(_measure_decline(lows), _measure_decline(hour) if is_new_low else 0.0)
 
 
 def _measure_decline(lows: Sequence[int]) -> float:
-    """Split the samples into thirds, and return the slower of the two declines between their low points.
+    """Split the per-minute samples of free space into thirds, and return the slower of the two declines between the
+    thirds' low points.
 
-    The result is in bytes per second, and is 0 unless both steps are declines.
+    The result is in bytes per second, and is 0 unless each low point is below the previous low point.
     """
     borders = [len(lows) * third // 3 for third in range(4)]
     lowest = [lows.index(min(lows[start:end]), start) for start, end in pairwise(borders)]

@@ -16,9 +16,10 @@ ELECTIONS_KEPT = 10
 
 
 class Election(msgspec.Struct, frozen=True):
-    """A Raft term that had a leader.
+    """Describes a Raft term that had a leader.
 
-    ``at_ms`` is when a node learned of it, in milliseconds since 1970, or None if the node started after the election.
+    ``at_ms`` is the time at which a node learned of the election, in milliseconds since 1970. It is None if the node
+    started after the election.
     """
 
     term: int
@@ -27,7 +28,7 @@ class Election(msgspec.Struct, frozen=True):
 
 
 class ElectionLog:
-    """The elections that one node has seen."""
+    """Keeps the latest leader elections that one node has seen."""
 
     def __init__(self, me: str, clock: Clock) -> None:
         self._me, self._clock = me, clock
@@ -41,9 +42,9 @@ class ElectionLog:
 
 
 def merge_elections(elections: Iterable[Election]) -> list[Election]:
-    """Merge the elections that several nodes have seen into one list, the newest first.
+    """Merge the leader elections that several nodes have seen into one list, the newest first.
 
-    The earliest time of each election is used, since a node that was cut off learns of it late.
+    The earliest reported time of each election is used, since a node that was cut off learns of an election late.
     """
     by_time = sorted(elections, key=lambda election: float("inf") if election.at_ms is None else election.at_ms)
     by_term = {election.term: election for election in reversed(by_time)}

@@ -1,11 +1,12 @@
 """Forwards proposals from a follower to the leader, over the mutually authenticated connection between members.
 
-The follower combines waiting calls into one message. The leader accepts it from authenticated members only, and never
-forwards it again. A message contains parsed items with the verdicts of the node that received the request, but not the
-caller's headers.
+The follower combines waiting calls into one message. The leader accepts such messages from authenticated members only,
+and never forwards them again. A message contains the parsed items with the results of the follower's admission checks,
+but not the caller's headers.
 
-An answer of *not admitted* is a promise that nothing was sent. Until a message's body is requested, none of it has left
-this node, and a caller that gives up is removed from it. After that, a missing answer means "unknown", not "refused".
+An answer of *not admitted* is a promise that nothing was sent. Until the connection asks for a message's body, no part
+of the message has left this node, and the call of a caller that gives up is removed from it. Once the body has been
+sent, a missing answer means "unknown", not "refused".
 """
 
 from __future__ import annotations
@@ -21,8 +22,8 @@ from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
-from cluster.proposals.ranks import FairRanks, caller_of
-from cluster.proposals.wait_estimate import WaitEstimate
+from cluster.proposals.ranks import FairRanks, extract_item_signer
+from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.runtime.clock import Clock, run_with_timeout, wait_until_deadline
 from swoosh import limits
@@ -30,44 +31,67 @@ from swoosh.entry import Item, count_item_outcomes, measure_item_bytes, pack_ite
 from swoosh.outcome import Answer, Code, Unavailable, build_not_admitted, build_unknown_outcome
 from swoosh.quorum import SubmittedVote
 
-MESSAGES_IN_FLIGHT = 4
-SECONDS_EACH = 0.008
-"""The expected time per call while few calls wait. The leader serves its own callers and other nodes as well."""
+MESSAGES_IN_FLIGHT_MAX = 4
+EXPECTED_SECONDS_PER_CALL = 0.008
+"""A forwarded call is expected to take this many seconds while few calls wait.
+
+The estimate allows for the leader serving its own callers and other nodes as well.
+"""
 BUSY_MESSAGES, BUSY_ITEMS_MAX = 3, 32
 """The limits for the messages in flight for busy callers, and for the items in each. A caller is busy if it sends a
 large batch, or another call before the last is answered. A message is answered as a whole, so light callers have
 messages of their own."""
-TURNS_IN_FLIGHT = 96
-"""Calls with `Prefer: turn` that may wait at the leader. Each takes a connection; more are sent as ordinary calls."""
-TRAVEL_SECONDS = 1.0
-"""How long before its deadline a caller that waits for its turn is answered, or half of its time if that is less."""
+TURN_CALLS_IN_FLIGHT_MAX = 96
+"""At most this many forwarded calls with `Prefer: turn` may wait at the leader, because each occupies a connection.
+
+Further such calls are sent as ordinary calls.
+"""
+TURN_RESPONSE_MARGIN_SECONDS = 1.0
+"""The leader answers a forwarded call with `Prefer: turn` this many seconds before the caller's deadline, so that
+the answer arrives in time. The margin is at most half of the caller's remaining time.
+"""
 LATE_ANSWER_SECONDS = 1.0
-"""How long a message stays open after its callers' deadlines. A busy leader refuses them at that very moment, and
-giving up on its answer would close the connection, so that the next message would need a TLS handshake."""
-DEPOSED_SECONDS = 0.25
-"""How long callers still wait for a member that no longer leads. If it runs, it answers at once."""
+"""A message to the leader stays open for this many seconds after its callers' deadlines.
+
+A busy leader refuses the calls exactly at their deadlines. Giving up on that answer would close the connection, and the
+next message would need a new TLS handshake.
+"""
+FORMER_LEADER_WAIT_SECONDS = 0.25
+"""Forwarded calls still wait this many seconds for a member that is no longer the leader.
+
+If that member is running, it answers at once.
+"""
 MESSAGE_ITEMS_MAX = limits.ENTRY_PROPOSALS_MAX
 MESSAGE_BYTES_MAX = 2 * limits.BATCH_BODY_BYTES_MAX
 
 ForwardedItems = tuple[int, bool, bytes]
-"""One caller's items in a message: milliseconds left, dry run, packed items."""
+"""Holds one caller's part of a message to the leader: the milliseconds until its deadline, whether it is a dry run,
+and its packed items.
+"""
 
 TallyRequest = tuple[str, SubmittedVote | None, int]
-"""A request for the votes on a council: the project, a new vote if there is one, and the milliseconds left."""
+"""Asks the leader for the votes on a council.
 
-Submit = PeerCall[list[ForwardedItems], list[list[Answer]]]
-SUBMIT = Submit("/peer/submit", Decoder(list[ForwardedItems]), Decoder(list[list[Answer]]), MESSAGE_BYTES_MAX)
-IN_TURN = replace(SUBMIT, path=f"{SUBMIT.path}?in_turn")
-"""This call has one proposal, whose answer may be delayed (proposals/turns.py). The first release treats it as
-`SUBMIT`."""
-VOTES = PeerCall[TallyRequest, TallyResult](
+It holds the project, an optional new vote, and the milliseconds until the deadline.
+"""
+
+SubmitPeerCall = PeerCall[list[ForwardedItems], list[list[Answer]]]
+SUBMIT_CALL = SubmitPeerCall(
+    "/peer/submit", Decoder(list[ForwardedItems]), Decoder(list[list[Answer]]), MESSAGE_BYTES_MAX
+)
+SUBMIT_IN_TURN_CALL = replace(SUBMIT_CALL, path=f"{SUBMIT_CALL.path}?in_turn")
+"""This peer call forwards one proposal with `Prefer: turn`, whose answer the leader may delay (proposals/turns.py).
+
+A leader that runs the first release treats it as `SUBMIT_CALL`.
+"""
+TALLY_VOTES_CALL = PeerCall[TallyRequest, TallyResult](
     "/peer/votes", Decoder(TallyRequest), Decoder(TallyResult), limits.BODY_BYTES_MAX
 )
 
 
 @dataclass(slots=True, eq=False)
 class ForwardedCall:
-    """The items that one caller wants forwarded to the leader, and the future for their answers.
+    """Holds the items that one caller wants forwarded to the leader, and the future for their answers.
 
     `sent` is set once the items may have left this node.
     """
@@ -82,11 +106,11 @@ class ForwardedCall:
     in_turn: bool = False
     since: float = 0.0
     ahead: int = 0
-    """The approximate number of other calls that were ahead of this one when it arrived."""
+    """Estimates how many other calls were waiting ahead of this call when it arrived."""
 
     @property
     def size(self) -> int:
-        """The number of answers that the call expects, which is one per proposal or fact."""
+        """Return the number of answers that the call expects, which is one per proposal or fact."""
         return sum(map(count_item_outcomes, self.items))
 
     def set_answers(self, answers: list[Answer]) -> None:
@@ -106,8 +130,8 @@ class ForwardedCall:
 
 
 @dataclass(slots=True, eq=False)
-class CallQueue:
-    """A queue of calls that may share a message to the leader, and the messages that are in flight for it.
+class ForwardedCallQueue:
+    """Queues forwarded calls that may share a message to the leader, and tracks the queue's messages in flight.
 
     ``serve`` is called with the rank of each call that leaves the queue.
     """
@@ -116,16 +140,19 @@ class CallQueue:
     items_max: int
     serve: Callable[[int], None] = lambda rank: None
     waiting: list[tuple[int, int, ForwardedCall]] = field(default_factory=list)
-    """A heap, by rank and then by arrival."""
+    """Holds the waiting calls as a heap, ordered by rank and then by arrival."""
     messages: dict[asyncio.Task[None], None] = field(default_factory=dict)
 
     @property
     def can_send(self) -> bool:
-        """Whether another message may be sent without exceeding the limit of messages in flight."""
+        """Return whether another message may be sent without exceeding the limit of messages in flight."""
         return len(self.messages) < self.messages_max
 
     def take_batch(self) -> list[ForwardedCall]:
-        """Remove and return the next calls that fit into one message. The items of a single call always fit."""
+        """Remove and return the next waiting calls that fit into one message to the leader.
+
+        The first call is taken whatever its size.
+        """
         batch: list[ForwardedCall] = []
         size = bulk = 0
         while self.waiting:
@@ -151,10 +178,13 @@ class Forwarder:
         self._leader = ""
 
     def on_leader(self, leader: str) -> None:
-        """Stop waiting for former leaders soon, because one that hangs would keep its callers until their deadlines."""
+        """Record the new ``leader``, and give up the calls to former leaders after a short time.
+
+        Otherwise a former leader that hangs would keep its callers waiting until their deadlines.
+        """
         if leader != self._leader:
             self._leader = leader
-            self._clock.call_later(DEPOSED_SECONDS, self._abandon_former_leaders)
+            self._clock.call_later(FORMER_LEADER_WAIT_SECONDS, self._abandon_former_leaders)
 
     def _abandon_former_leaders(self) -> None:
         for member, channel in self._channels.items():
@@ -167,7 +197,13 @@ class Forwarder:
         """Forward items to the leader, and return one answer per proposal or fact by `deadline` (monotonic seconds)."""
         answers: asyncio.Future[list[Answer]] = asyncio.get_running_loop().create_future()
         call = ForwardedCall(
-            items, caller_of(items[0]), deadline, dry_run, answers, sum(map(measure_item_bytes, items)), in_turn=in_turn
+            items,
+            extract_item_signer(items[0]),
+            deadline,
+            dry_run,
+            answers,
+            sum(map(measure_item_bytes, items)),
+            in_turn=in_turn,
         )
         channel = self._get_channel(leader)
         refusal = channel.check_overload(call.caller)
@@ -183,7 +219,9 @@ class Forwarder:
             channel.on_call_finished(call)
 
     def check_overload(self, leader: str, caller: str) -> Unavailable | None:
-        """Return a refusal if too many calls wait to forward more for this caller, and otherwise None.
+        """Return a refusal if too many calls already wait for ``leader`` to accept another call from ``caller``.
+
+        Otherwise, return None.
 
         The check is cheap, so that it can be made before a request is read.
         """
@@ -200,14 +238,17 @@ class Forwarder:
         If the leader does not respond, it is unknown whether the vote arrived.
         """
         left = max(0.0, deadline - self._clock.monotonic())
-        request = VOTES.send_to_peer(self._peers, leader, (project, vote, int(left * 1000)))
+        request = TALLY_VOTES_CALL.send_to_peer(self._peers, leader, (project, vote, int(left * 1000)))
         try:
             return await run_with_timeout(self._clock, left, request)
         except (UnreachableError, TimeoutError) as error:
             return build_unknown_outcome(f"{leader}, the leader: {error}")
 
     def stop(self) -> None:
-        """Cancel the messages in flight. Their outcome is unknown."""
+        """Cancel all messages to the leader.
+
+        The callers whose messages were in flight are told that the outcome is unknown.
+        """
         for channel in self._channels.values():
             channel.stop()
 
@@ -220,12 +261,12 @@ class LeaderChannel:
         self._peers = peers
         self._clock = clock
         self._ranks, self._numbers = FairRanks(), count()
-        self._light = CallQueue(MESSAGES_IN_FLIGHT, MESSAGE_ITEMS_MAX)
-        self._busy = CallQueue(BUSY_MESSAGES, BUSY_ITEMS_MAX, self._ranks.on_served)
+        self._light = ForwardedCallQueue(MESSAGES_IN_FLIGHT_MAX, MESSAGE_ITEMS_MAX)
+        self._busy = ForwardedCallQueue(BUSY_MESSAGES, BUSY_ITEMS_MAX, self._ranks.on_served)
         """Only these calls advance the round. Otherwise one fast caller would make a flood of many keys look light."""
-        self._turns = CallQueue(TURNS_IN_FLIGHT, 1)
+        self._turns = ForwardedCallQueue(TURN_CALLS_IN_FLIGHT_MAX, 1)
         self._is_flush_scheduled = False
-        self._wait_estimate = WaitEstimate(clock, SECONDS_EACH)
+        self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_CALL)
         self._unanswered = 0
         """This leaves out calls with `Prefer: turn`, because their wait depends on their project and not on the
         load."""
@@ -247,8 +288,8 @@ class LeaderChannel:
     def enqueue(self, call: ForwardedCall) -> None:
         """Queue a call for the leader.
 
-        It is sent with the others that arrive in the same iteration of the event loop, or when a message in flight is
-        done. A call with `Prefer: turn` is sent alone.
+        The call is sent together with the other calls that arrive in the same iteration of the event loop, or later
+        when a message in flight has finished. A call with `Prefer: turn` is sent alone.
         """
         rank = self._ranks.next_rank(call.caller)
         is_busy = call.size >= BUSY_ITEMS_MAX or (
@@ -259,7 +300,7 @@ class LeaderChannel:
             self._unanswered += 1
             self._ranks.join(call.caller)
         if call.in_turn and self._turns.can_send:
-            self._start_message(self._turns, [call], IN_TURN)
+            self._start_message(self._turns, [call], SUBMIT_IN_TURN_CALL)
             return
         queue = self._busy if is_busy else self._light
         heapq.heappush(queue.waiting, (rank, next(self._numbers), call))
@@ -280,14 +321,16 @@ class LeaderChannel:
         self._is_flush_scheduled = False
         for queue in (self._light, self._busy):
             while queue.waiting and queue.can_send:
-                self._start_message(queue, queue.take_batch(), SUBMIT)
+                self._start_message(queue, queue.take_batch(), SUBMIT_CALL)
 
-    def _start_message(self, queue: CallQueue, calls: list[ForwardedCall], peer_call: Submit) -> None:
+    def _start_message(self, queue: ForwardedCallQueue, calls: list[ForwardedCall], peer_call: SubmitPeerCall) -> None:
         message = asyncio.ensure_future(self._send_message(calls, peer_call))
         queue.messages[message] = None
         message.add_done_callback(partial(self._on_message_done, queue, calls))
 
-    def _on_message_done(self, queue: CallQueue, calls: list[ForwardedCall], message: asyncio.Task[None]) -> None:
+    def _on_message_done(
+        self, queue: ForwardedCallQueue, calls: list[ForwardedCall], message: asyncio.Task[None]
+    ) -> None:
         del queue.messages[message]
         if message.cancelled():
             for call in calls:  # `_send_message` may not have started
@@ -296,7 +339,7 @@ class LeaderChannel:
             self._flush_queues()
             message.result()
 
-    async def _send_message(self, calls: list[ForwardedCall], peer_call: Submit) -> None:
+    async def _send_message(self, calls: list[ForwardedCall], peer_call: SubmitPeerCall) -> None:
         live: list[ForwardedCall] = []
         reason = self._given_up
         request = asyncio.ensure_future(
@@ -328,6 +371,6 @@ class LeaderChannel:
         for call in live:
             call.sent = True
             left = call.deadline - now
-            travel = min(TRAVEL_SECONDS, left / 2) if call.in_turn else 0.0
+            travel = min(TURN_RESPONSE_MARGIN_SECONDS, left / 2) if call.in_turn else 0.0
             groups.append((max(0, int((left - travel) * 1000)), call.dry_run, pack_items(list(call.items))))
         return groups

@@ -1,9 +1,9 @@
 """Lets nodes learn about each other outside of Raft, whose links exist only among the members of one configuration.
 
-Nodes exchange greetings while members change, and while they have no leader, since they may have missed the seal that
-ended their configuration. A greeting says how much of the log its sender has applied. catch_up.py uses that to choose
-where to fetch entries, and change_readiness.py to decide whether a change may be sealed. A greeting promises nothing,
-and never counts towards a majority.
+Nodes exchange greetings while members change. They also do so while they have no leader, since they may have missed the
+seal, which is the log entry that ended their configuration. A greeting says how much of the log its sender has applied.
+catch_up.py uses that index to choose where to fetch entries, and change_readiness.py uses it to decide whether a change
+of members may be sealed. A greeting promises nothing, and never counts towards a majority.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from msgspec.msgpack import Decoder
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
 from cluster.node.address_book import AddressBook
-from cluster.node.shared_settings import JoiningSettings, MemberSettings
+from cluster.node.shared_settings import JoiningSettingsComparer, MemberSettingDigests
 from cluster.raft.driver import Raft
 from cluster.raft.install import SnapshotInstaller
 from cluster.runtime.clock import Clock, WakeupSignal, run_with_timeout
@@ -26,21 +26,24 @@ from swoosh.state import MembersRegion
 
 GREET_SECONDS, ANSWER_SECONDS = 0.5, 2.0
 LEADERLESS_SECONDS = 2.0
-"""A member that has heard no leader for this long asks whether the members have changed."""
+"""A member that has had no contact with a leader for this many seconds asks the other nodes whether the cluster's
+members have changed.
+"""
 
 
 class Greeting(msgspec.Struct, frozen=True, kw_only=True):
-    """The status that a node reports to another node outside of Raft, both in the request and in the response.
+    """Holds the status that a node reports to another node outside of Raft, both as a request and as a response.
 
-    Attributes:
-        epoch: the number of the newest configuration that it knows.
-        rejoining: its store is not accepted yet.
-        installing: the index of the snapshot that it downloads, if it does.
-        trouble: why it could not work as a member.
-        unreached: the next members that it cannot reach, each with the reason.
-        dismisses: its state says that the receiver was removed, or that the receiver's change was cancelled.
-        settings: its settings, if it is a present member and a change is in progress.
-        differing: the settings in which it differs from the members. None unless it is new and has compared them.
+    - ``epoch``: Numbers the newest membership configuration that the sender knows.
+    - ``rejoining``: The sender has a new store that the members have not accepted yet.
+    - ``installing``: Holds the index of the snapshot that the sender is downloading, if any.
+    - ``trouble``: Says why the sender could not work as a member.
+    - ``unreached``: Lists the members of the new configuration that the sender cannot reach, each with the reason.
+    - ``dismisses``: The sender's state says that the receiver was removed, or that its addition was cancelled.
+    - ``settings``: Holds the digests of the sender's settings, if the sender is a current member and a change of
+      members is in progress.
+    - ``differing``: Lists the settings in which the sender differs from the members. It is None unless the sender is a
+      new node and has compared them.
     """
 
     epoch: int
@@ -53,18 +56,18 @@ class Greeting(msgspec.Struct, frozen=True, kw_only=True):
     trouble: str | None = None
     unreached: dict[str, str] = {}
     dismisses: bool = False
-    settings: MemberSettings | None = None
+    settings: MemberSettingDigests | None = None
     differing: tuple[str, ...] | None = None
 
 
-GREET = PeerCall[Greeting, Greeting]("/peer/members/greet", Decoder(Greeting), Decoder(Greeting), 16 << 10)
+GREETING_CALL = PeerCall[Greeting, Greeting]("/peer/members/greet", Decoder(Greeting), Decoder(Greeting), 16 << 10)
 
 
 class GreetingResponse(NamedTuple):
-    """A node's response to a greeting.
+    """Holds another node's response to a greeting.
 
-    ``lag`` is the number of entries that this node had applied one greeting earlier and the other node still lacks.
-    ``skew_us`` is a lower bound for the difference between the two clocks.
+    ``lag`` is the number of log entries that this node had applied at the previous greeting, and that the other node
+    still lacks. ``skew_us`` is a lower bound for the difference between the two nodes' clocks.
     """
 
     greeting: Greeting
@@ -73,20 +76,21 @@ class GreetingResponse(NamedTuple):
 
 
 class GreetingFailure(NamedTuple):
-    """The reason why a node did not respond to a greeting."""
+    """Holds the reason why a node did not respond to a greeting."""
 
     reason: str
 
 
-NOT_ASKED = GreetingFailure("has not answered yet")
+NO_GREETING_RESPONSE_YET = GreetingFailure("has not answered yet")
 
 
-class Greetings:
-    """Exchanges greetings with the other nodes, and remembers the newest one from each.
+class GreetingExchange:
+    """Exchanges greetings, which are status reports outside of Raft, with the other nodes.
 
-    Args:
-        principal: returns the key that this node signs with.
-        problem: returns why this node could not work as a member, or None.
+    It remembers the newest greeting from each node.
+
+    ``principal`` returns the key that this node signs with. ``problem`` returns why this node could not work as a
+    member, or None.
     """
 
     def __init__(
@@ -101,7 +105,7 @@ class Greetings:
         spawn: Callable[[Coroutine[Any, Any, None]], object],
         principal: Callable[[], str],
         problem: Callable[[], str | None],
-        settings: JoiningSettings,
+        settings: JoiningSettingsComparer,
     ) -> None:
         self._settings = settings
         self._raft, self._machine, self._installer, self._addresses = raft, machine, installer, addresses
@@ -122,15 +126,17 @@ class Greetings:
 
     @property
     def is_removed(self) -> bool:
-        """Whether this node has been removed for good, according to its own state or that of another node."""
+        """Return whether this node has been removed from the cluster for good, according to its own state or
+        another node's greeting.
+        """
         return self._is_dismissed or self._raft.me in (self._members.retired or {})
 
-    def last_result(self, node: str) -> GreetingResponse | GreetingFailure:
-        """Return a node's response to the last greeting, or the reason why there was none."""
+    def get_last_greeting_result(self, node: str) -> GreetingResponse | GreetingFailure:
+        """Return the response of ``node`` to the last greeting, or the reason why it did not respond."""
         return (
             GreetingResponse(self._build_greeting(node))
             if node == self._raft.me
-            else self._results.get(node, NOT_ASKED)
+            else self._results.get(node, NO_GREETING_RESPONSE_YET)
         )
 
     async def run(self) -> None:
@@ -150,7 +156,8 @@ class Greetings:
     def on_member_change(self) -> None:
         """Greet all other nodes at once, because a change of members has begun or was sealed.
 
-        Writes pause until the others have fetched the seal.
+        The greeting is urgent, because writes pause until the other nodes have fetched the log entry that seals the
+        change.
         """
         self._results.clear()
         self._applied_when_asked.clear()
@@ -172,7 +179,9 @@ class Greetings:
         own = self._build_greeting(peer)
         expected, self._applied_when_asked[peer] = self._applied_when_asked.get(peer, own.applied), own.applied
         try:
-            answer = await run_with_timeout(self._clock, ANSWER_SECONDS, GREET.send_to_peer(self._peers, peer, own))
+            answer = await run_with_timeout(
+                self._clock, ANSWER_SECONDS, GREETING_CALL.send_to_peer(self._peers, peer, own)
+            )
         except IncompatiblePeerError:
             self._results[peer] = GreetingFailure("runs an older release; upgrade it")
         except (UnreachableError, TimeoutError) as error:
@@ -194,9 +203,9 @@ class Greetings:
         self.bell.wake()
 
     def _build_greeting(self, receiver: str) -> Greeting:
-        members, hello, progress = self._members, self._raft.local_hello(), self._installer.progress
+        members, hello, progress = self._members, self._raft.build_local_hello(), self._installer.progress
         others = [node for node in members.change.members if node != hello.node] if members.change else []
-        answers = {node: self._results.get(node, NOT_ASKED) for node in others}
+        answers = {node: self._results.get(node, NO_GREETING_RESPONSE_YET) for node in others}
         is_member, is_dismissed = hello.node in members.nodes, receiver in (members.retired or {})
         known = [each.settings for node, each in self.received.items() if each.settings and node in members.nodes]
         return Greeting(

@@ -10,29 +10,30 @@ from collections.abc import Callable
 import structlog
 
 from cluster.node.health_log import HealthLog
-from cluster.node.peer_checks import PeerChecks
+from cluster.node.peer_checks import PeerChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
 from cluster.raft.install import SnapshotInstaller
 from cluster.runtime.clock import Clock
 
-CHECK_SECONDS = 0.5
-"""How often the node calls `Health.check`."""
-CATCH_UP_SECONDS = 5.0
-ADMISSION_SECONDS = 0.1
-"""How often a node that is not a voter checks whether it has become one."""
-LEADERLESS_ELECTIONS = 5
-"""A node that hears a majority stays ready for this many election timeouts without a leader. After that, the others
-probably have one from which it is cut off."""
+HEALTH_CHECK_INTERVAL_SECONDS = 0.5
+"""The node updates its health status at this interval."""
+CATCH_UP_TIMEOUT_SECONDS = 5.0
+VOTER_POLL_SECONDS = 0.1
+"""A node that is not a voter checks at this interval whether it has become a voter."""
+LEADERLESS_ELECTION_TIMEOUTS_MAX = 5
+"""A node that has contact with a majority stays ready for this many election timeouts without a leader.
+
+Beyond that time, the other members probably have a leader from which this node is cut off.
+"""
 
 _log = structlog.get_logger(__name__)
 
 
-class Health:
-    """Tracks whether this node is ready and healthy, and why not.
+class NodeHealthTracker:
+    """Tracks whether this node is ready and healthy, and the reasons if it is not.
 
-    Args:
-        election_max: the longest election timeout, in seconds.
+    ``election_max`` is the longest election timeout, in seconds.
     """
 
     def __init__(
@@ -40,14 +41,14 @@ class Health:
         raft: Raft,
         disk: DiskMonitor,
         installer: SnapshotInstaller,
-        checks: PeerChecks,
+        checks: PeerChecker,
         clock: Clock,
         *,
         election_max: float,
     ) -> None:
         self._raft, self._disk, self._installer, self._checks, self._clock = raft, disk, installer, checks, clock
-        self._silence_max_s = 2 * election_max + CHECK_SECONDS
-        self._leaderless_max_s = LEADERLESS_ELECTIONS * election_max
+        self._silence_max_s = 2 * election_max + HEALTH_CHECK_INTERVAL_SECONDS
+        self._leaderless_max_s = LEADERLESS_ELECTION_TIMEOUTS_MAX * election_max
         self._majority_at = self._current_at = self._leader_at = float("-inf")
         self._caught_up = False
         self._health_log = HealthLog(clock)
@@ -67,27 +68,27 @@ class Health:
         """
         while not self._caught_up:
             if self._raft.rejoining or not self._raft.is_voter:
-                await self._clock.sleep(ADMISSION_SECONDS)
+                await self._clock.sleep(VOTER_POLL_SECONDS)
                 continue
-            asked_at = self._uptime()
+            asked_at = self._read_uptime_seconds()
             try:
-                await self._raft.reads.catch_up(self._clock.monotonic() + CATCH_UP_SECONDS)
+                await self._raft.reads.catch_up(self._clock.monotonic() + CATCH_UP_TIMEOUT_SECONDS)
                 self._caught_up = True
                 self._majority_at = self._current_at = self._leader_at = asked_at  # a leader has confirmed since then
                 self.recovery_s = self._clock.monotonic() - started_at
                 _log.info("ready", recovery_s=round(self.recovery_s, 3), index=self._raft.applied_index)
             except (NotLeader, NoQuorum):
-                await self._clock.sleep(CHECK_SECONDS)
+                await self._clock.sleep(HEALTH_CHECK_INTERVAL_SECONDS)
 
     def check(self) -> None:
         """Remember when the node was last up to date and in contact with a majority, and log problems that last."""
-        self.staleness_s()
+        self.compute_staleness_seconds()
         self._seconds_without_leader()
         self._health_log.update(self.reason)
 
     @property
     def unready_reasons(self) -> list[str]:
-        """The reasons why this node cannot serve. The list is empty if the node is ready."""
+        """Return the reasons why this node cannot serve requests. The list is empty if the node is ready."""
         if self.is_removed():
             return ["removed from the cluster; stop it once `swoosh member change` has finished"]
         if not self._raft.is_voter:
@@ -115,38 +116,47 @@ class Health:
 
     @property
     def unready_reason(self) -> str | None:
-        """The reasons why this node cannot serve, as one text, or None if it is ready."""
+        """Return the reasons why this node cannot serve requests, joined into one text.
+
+        Return None if the node is ready.
+        """
         return "; ".join(self.unready_reasons) or None
 
     @property
     def caught_up(self) -> bool:
-        """Whether the node has caught up with the leader once since its start, and still applies entries."""
+        """Return whether the node has caught up with the leader at least once since its start, and still applies
+        log entries.
+        """
         return self._caught_up and self._raft.suspended is None and not self.is_removed()
 
     @property
     def reason(self) -> str | None:
-        """Everything that is wrong with this node or keeps it from serving, as one text, or None if it is healthy."""
+        """Return one text with all problems of this node, including those that keep it from serving.
+
+        Return None if the node is healthy.
+        """
         problems = (*self.unready_reasons, self._disk.problem, *(warning() for warning in self.warnings))
         return "; ".join(dict.fromkeys(filter(None, problems))) or None
 
-    def staleness_s(self) -> float:
-        """Return how stale a local read may be: the seconds since this node was last known to have applied
-        everything."""
-        if self._raft.is_current():
-            self._current_at = max(self._current_at, self._raft.current_at())
-        return self._uptime() - self._current_at
+    def compute_staleness_seconds(self) -> float:
+        """Return how stale a local read may be, as the seconds since this node was last known to have applied every
+        committed log entry.
+        """
+        if self._raft.is_state_current():
+            self._current_at = max(self._current_at, self._raft.get_state_current_time())
+        return self._read_uptime_seconds() - self._current_at
 
     def _seconds_without_majority(self) -> float:
         """Return the seconds since this node last had contact with a majority."""
-        self._majority_at = max(self._majority_at, self._raft.last_majority_contact())
-        return self._uptime() - self._majority_at
+        self._majority_at = max(self._majority_at, self._raft.get_last_majority_contact_time())
+        return self._read_uptime_seconds() - self._majority_at
 
     def _seconds_without_leader(self) -> float:
-        """Return the seconds since this node was last the leader or heard from one."""
+        """Return the seconds since this node was last the leader or had contact with a leader."""
         if self._raft.has_recent_leader():
-            self._leader_at = self._uptime()
-        return self._uptime() - self._leader_at
+            self._leader_at = self._read_uptime_seconds()
+        return self._read_uptime_seconds() - self._leader_at
 
-    def _uptime(self) -> float:
+    def _read_uptime_seconds(self) -> float:
         """Return the seconds on a clock that keeps running while the machine is suspended."""
         return self._clock.uptime_us() / 1_000_000

@@ -7,7 +7,7 @@ import structlog
 from cluster.runtime.clock import Clock
 
 UNHEALTHY_SECONDS = 3.0
-"""A problem that ends sooner is not logged."""
+"""A problem of the node is logged only once it has lasted for this many seconds."""
 
 _log = structlog.get_logger(__name__)
 
@@ -19,7 +19,10 @@ class HealthLog:
         self._clock, self._healthy_at, self._logged = clock, clock.monotonic(), False
 
     def update(self, reason: str | None) -> None:
-        """Take the node's current problem, or None if it is healthy, and log a problem that lasts or has ended."""
+        """Record the node's current problem ``reason``, which is None if the node is healthy.
+
+        Log a problem once it has lasted for a few seconds, and log its end.
+        """
         now = self._clock.monotonic()
         if reason is None:
             if self._logged:

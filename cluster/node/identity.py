@@ -15,10 +15,11 @@ from swoosh.state import ClusterRegions, MembersRegion, as_cluster_regions
 
 
 def read_members(store: Store) -> MembersRegion:
-    """Read the voting members from the store. The log defines them, and the configuration file has no say.
+    """Read the cluster's voting members from the store.
 
-    Raises:
-        CorruptDataError: the store does not hold ``@cluster``.
+    The members are defined by the log, and not by the configuration file.
+
+    Raise ``CorruptDataError`` if the store does not hold ``@cluster``.
     """
     return _read_cluster_regions(store).members
 
@@ -30,10 +31,12 @@ def _read_cluster_regions(store: Store) -> ClusterRegions:
     return as_cluster_regions(cluster.regions)
 
 
-def build_identity(genesis: Genesis, chart: Chart, store: Store) -> ClusterIdentity:
-    """Build the identity that a node presents to its peers: what all members must share, and its statecharts.
+def build_cluster_identity(genesis: Genesis, chart: Chart, store: Store) -> ClusterIdentity:
+    """Build the identity that a node presents to its peers.
 
-    Raise Corrupt if the store does not hold ``@cluster``.
+    It holds the values that all members must share, and the statecharts that this build supports.
+
+    Raise ``CorruptDataError`` if the store does not hold ``@cluster``.
     """
     cluster = _read_cluster_regions(store)
     members = cluster.members

@@ -1,8 +1,8 @@
 """Keeps indexes over all projects, so that the cost of a query depends on its result and not on the cluster's size.
 
-They are derived from the committed state, and kept only in memory. Applying a log entry merely notes which projects
-have changed. The next reader brings the index up to date, so a node that nobody asks pays nothing, and only the first
-reader after a start waits for all projects to be read.
+The indexes are derived from the committed state, and kept only in memory. Applying a log entry merely notes which
+projects have changed, and the next reader brings the index up to date. So an index costs nothing on a node that has no
+readers, and only the first reader after a start waits for all projects to be read.
 """
 
 from __future__ import annotations
@@ -30,17 +30,17 @@ STATUS = {
     "STUCK": "blocked",
     "DROPPED": "cancelled",
 }
-"""What WHOOSH's callers call each state of a task."""
+"""Maps each state of a task to the status by which WHOOSH's callers know it."""
 STEPS_BETWEEN_PAUSES = 32
 
 AnyTask = Task | BoardTask | FinishedTask
-Key = TypeVar("Key", bound=str | tuple[Any, ...])
+SortKeyT = TypeVar("SortKeyT", bound=str | tuple[Any, ...])
 
 
-class LazyIndex(ABC):
-    """An in-memory index over the projects that callers have created, which is updated on demand.
+class LazyProjectIndex(ABC):
+    """Keeps an in-memory index over the projects that callers have created, and updates it on demand.
 
-    Read it right after ``refresh``, with no await in between.
+    Read the index right after ``refresh``, with no await in between.
     """
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
@@ -79,14 +79,17 @@ class LazyIndex(ABC):
             if (project := self._machine.project(project_id)) is not None:
                 before = self._projects.get(project_id) or state.build_absent_project(project_id)
                 self._projects[project_id] = project
-                yield from self._update(before, project)
+                yield from self._update_for_project(before, project)
 
     @abstractmethod
-    def _update(self, before: Project, after: Project) -> Iterator[None]:
-        """Update the index for the change of one project, and yield after each small step."""
+    def _update_for_project(self, before: Project, after: Project) -> Iterator[None]:
+        """Update the index for the change of one project from ``before`` to ``after``.
+
+        Yield after each small step, so that the caller can pause.
+        """
 
 
-class ProjectIndex(LazyIndex):
+class ProjectIndex(LazyProjectIndex):
     """Lists the projects by id, by repository, and by the members of their councils."""
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
@@ -97,32 +100,34 @@ class ProjectIndex(LazyIndex):
         self._by_member: dict[str, list[str]] = {}
 
     def find_by_repository(self, address: str) -> Sequence[str]:
-        """Return the projects that use a repository, however they spell its address."""
+        """Return the ids of the projects whose repository is at ``address``, ignoring differences in how the
+        address is spelled.
+        """
         return self._by_repository.get(normalize_repository_address(address), ())
 
     def find_by_council_member(self, principal: str) -> Sequence[str]:
         """Return the projects in which the principal is a member of the council."""
         return self._by_member.get(principal, ())
 
-    def _update(self, before: Project, after: Project) -> Iterator[None]:
+    def _update_for_project(self, before: Project, after: Project) -> Iterator[None]:
         old, new = as_project(before.regions), as_project(after.regions)
-        _set_membership(self.ids, after.id, True)
+        _insert_or_remove_key(self.ids, after.id, True)
         if (old.meta.repository, old.council.members) != (new.meta.repository, new.council.members):
-            _set_membership(self.with_council, after.id, bool(new.council.members))
+            _insert_or_remove_key(self.with_council, after.id, bool(new.council.members))
             for regions, is_included in ((old, False), (new, True)):
                 if regions.meta.repository:
-                    _set_membership(
+                    _insert_or_remove_key(
                         self._by_repository.setdefault(normalize_repository_address(regions.meta.repository), []),
                         after.id,
                         is_included,
                     )
                 for member in regions.council.members:
-                    _set_membership(self._by_member.setdefault(member.principal, []), after.id, is_included)
+                    _insert_or_remove_key(self._by_member.setdefault(member.principal, []), after.id, is_included)
         yield
 
 
 class TaskLocation(IntEnum):
-    """The part of a project's state that holds a task: the council's plan, the board, or the finished tasks."""
+    """Names the part of a project's state that holds a task: the council's plan, the board, or the finished tasks."""
 
     PLAN = 0
     BOARD = 1
@@ -133,21 +138,26 @@ class TaskLocation(IntEnum):
         return (regions.execution.tasks, regions.tasks.entries, regions.results.entries)[self]
 
 
-_CLAIMED_BY = {TaskLocation.PLAN: "EXECUTION_TASK_CLAIMED", TaskLocation.BOARD: "TASK_CLAIMED"}
+_CLAIM_TRANSITION_BY_LOCATION = {TaskLocation.PLAN: "EXECUTION_TASK_CLAIMED", TaskLocation.BOARD: "TASK_CLAIMED"}
 
 
 class TaskKey(NamedTuple):
-    """Identifies a task. Lists are in the order of these keys."""
+    """Identifies a task by its project, its name and its location.
+
+    The lists of the task index are sorted by these keys.
+    """
 
     project: str
     name: str
     place: TaskLocation
 
 
-class TasksByStatus(LazyIndex):
-    """Lists the tasks of all projects by status. The status ``open`` has only those that an agent can claim now.
+class TaskStatusIndex(LazyProjectIndex):
+    """Lists the tasks of all projects by their WHOOSH status.
 
-    Tasks that were removed after the retention period are only counted.
+    The list for the status ``open`` has only the tasks that an agent can claim now.
+
+    Tasks that were removed after the retention period are counted but not listed.
     """
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
@@ -164,7 +174,7 @@ class TasksByStatus(LazyIndex):
         assert task is not None, "it is listed"
         return task
 
-    def _update(self, before: Project, after: Project) -> Iterator[None]:
+    def _update_for_project(self, before: Project, after: Project) -> Iterator[None]:
         old, new = as_project(before.regions), as_project(after.regions)
         self.removed += new.results.removed - old.results.removed
         for location in TaskLocation:
@@ -183,25 +193,27 @@ class TasksByStatus(LazyIndex):
 
     def _accepts_claims(self, project: Project, location: TaskLocation) -> bool:
         transitions = self._machine.chart.project.transitions
-        return location in _CLAIMED_BY and not any(holds(transitions[_CLAIMED_BY[location]], project))
+        return location in _CLAIM_TRANSITION_BY_LOCATION and not any(
+            holds(transitions[_CLAIM_TRANSITION_BY_LOCATION[location]], project)
+        )
 
     def _reindex_task(self, key: TaskKey, old: ProjectRegions, new: ProjectRegions, *, takes_claims: bool) -> None:
         previous, task = _find_task(old, key), _find_task(new, key)
         self.removed += _is_removed(task) - _is_removed(previous)
         previous, task = (None if _is_removed(each) else each for each in (previous, task))
-        _set_membership(self.all, key, task is not None)
+        _insert_or_remove_key(self.all, key, task is not None)
         if previous is not None:
-            _set_membership(self.by_status[_whoosh_status(previous)], key, False)
-            for other in _open_task_dependencies(key, previous):
+            _insert_or_remove_key(self.by_status[_get_whoosh_status(previous)], key, False)
+            for other in _list_open_task_dependencies(key, previous):
                 self._dependents[other].remove(key)
                 if not self._dependents[other]:
                     del self._dependents[other]
         if task is not None:
             waits = isinstance(task, BoardTask) and task.list_blocking_dependencies(new.tasks.entries)
-            _set_membership(
-                self.by_status[_whoosh_status(task)], key, not _is_open(task) or (takes_claims and not waits)
+            _insert_or_remove_key(
+                self.by_status[_get_whoosh_status(task)], key, not _is_open(task) or (takes_claims and not waits)
             )
-            for other in _open_task_dependencies(key, task):
+            for other in _list_open_task_dependencies(key, task):
                 self._dependents.setdefault(other, set()).add(key)
 
 
@@ -209,7 +221,7 @@ def _find_task(regions: ProjectRegions, key: TaskKey) -> AnyTask | None:
     return key.place.tasks(regions).get(key.name)
 
 
-def _whoosh_status(task: AnyTask) -> str:
+def _get_whoosh_status(task: AnyTask) -> str:
     return STATUS[task.task.state if isinstance(task, FinishedTask) else task.state]
 
 
@@ -218,15 +230,18 @@ def _is_removed(task: AnyTask | None) -> bool:
 
 
 def _is_open(task: AnyTask) -> bool:
-    return _whoosh_status(task) == "open"
+    return _get_whoosh_status(task) == "open"
 
 
-def _open_task_dependencies(key: TaskKey, task: AnyTask) -> set[TaskKey]:
-    """Return the keys of the tasks on which an open task of a board depends. Other tasks have none."""
+def _list_open_task_dependencies(key: TaskKey, task: AnyTask) -> set[TaskKey]:
+    """Return the keys of the tasks on which ``task`` depends, if it is an open task on a board.
+
+    Return an empty set for any other task.
+    """
     return {key._replace(name=name) for name in task.after} if isinstance(task, BoardTask) and _is_open(task) else set()
 
 
-def _set_membership(keys: list[Key], key: Key, is_included: bool) -> None:
+def _insert_or_remove_key(keys: list[SortKeyT], key: SortKeyT, is_included: bool) -> None:
     """Insert a key into a sorted list or remove it, depending on ``is_included``."""
     position = bisect_left(keys, key)
     is_there = position < len(keys) and keys[position] == key

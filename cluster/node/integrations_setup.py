@@ -1,6 +1,6 @@
 """Connects a node to the outside systems that its configuration names.
 
-A system that is left out is not used: nothing is built for it and nothing is sent to it. Each system makes its own
+A system that the configuration leaves out gets no providers and no traffic. Each configured system creates its own
 providers (cluster/providers/system.py).
 """
 
@@ -16,23 +16,23 @@ from cluster.providers.agents import AgentInviter
 from cluster.providers.archive import Archiver
 from cluster.providers.bubble import DecisionRecordSource
 from cluster.providers.outbox import Outbox
-from cluster.providers.policy import PolicyInForce
+from cluster.providers.policy import PolicyFactProvider
 from cluster.providers.provider import Provider
-from cluster.providers.remover import Remover
+from cluster.providers.remover import ExpiredDataRemover
 from cluster.providers.slurp import SubmissionRecordSource
 from cluster.providers.system import ProviderContext
-from cluster.providers.whoosh_settings import CLOSED
+from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 from cluster.shhh.scanner import Scanner
-from cluster.storage.archive import DiskFolder, OpenFolder
+from cluster.storage.archive import ArchiveFolderOpener, DiskArchiveFolder
 from cluster.storage.store import Store
 
 
 def build_outbound_rules(config: NodeConfig, clock: Clock, gate: LicenseGate | None = None) -> OutboundRules:
-    """Build the rules that say which addresses this node may contact while its license lasts.
+    """Build the rules that say which addresses this node may contact while its license is valid.
 
-    These are the addresses in its configuration, and those of agents that match a configured pattern.
+    The allowed addresses are those in the node's configuration, and those of agents that match a configured pattern.
     """
     if gate is None:
         return OutboundRules(clock, list_configured_addresses(config), config.whoosh.agents)
@@ -66,12 +66,12 @@ def create_providers(
     entropy: Entropy,
     store: Store,
     *,
-    archive: OpenFolder = DiskFolder,
+    archive: ArchiveFolderOpener = DiskArchiveFolder,
     differences: Callable[[], Collection[str]] = tuple,
 ) -> Iterator[Provider]:
-    """Create the providers of all configured systems, and those that every node has.
+    """Create the providers of all configured outside systems, and the providers that every node has.
 
-    ``differences`` returns the names of the settings in which another member differs from this one.
+    ``differences`` returns the names of the settings in which another member differs from this node.
     """
     scanner = Scanner(config.policy)
     host = ProviderContext(
@@ -87,13 +87,15 @@ def create_providers(
     )
     configured = [provider for system in config.systems for provider in system.create_providers(host)]
     yield from configured
-    if config.whoosh != CLOSED:
+    if config.whoosh != DISABLED_WHOOSH_SETTINGS:
         yield AgentInviter(config.whoosh, outside, entropy, scanner.redact)
-    yield PolicyInForce(scanner)
+    yield PolicyFactProvider(scanner)
     yield _create_remover(store, configured, differences)
 
 
-def _create_remover(store: Store, configured: list[Provider], differences: Callable[[], Collection[str]]) -> Remover:
+def _create_remover(
+    store: Store, configured: list[Provider], differences: Callable[[], Collection[str]]
+) -> ExpiredDataRemover:
     archiver = next((each for each in configured if isinstance(each, Archiver)), None)
     outboxes = [each for each in configured if isinstance(each, Outbox)]
     lacking = [
@@ -101,4 +103,4 @@ def _create_remover(store: Store, configured: list[Provider], differences: Calla
         for name in (DecisionRecordSource.name, SubmissionRecordSource.name)
         if all(each.name != name for each in outboxes)
     ]
-    return Remover(store, archiver, outboxes, lambda: [name for name in lacking if name in differences()])
+    return ExpiredDataRemover(store, archiver, outboxes, lambda: [name for name in lacking if name in differences()])

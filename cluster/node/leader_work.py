@@ -1,6 +1,6 @@
-"""Runs the background work of the leader: its providers and its automatic proposals.
+"""Runs the background work of the leader, which consists of its providers and its automatic proposals.
 
-All of it ends with the term, so that only one node does it.
+All of this work ends with the leader's term, so that only one node does it at a time.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from typing import Any
 
 import structlog
 
-from cluster.node.automatic_proposals import AutomaticProposals
+from cluster.node.automatic_proposals import AutomaticProposer
 from cluster.providers.provider import Leadership, Provider
 from cluster.runtime.clock import Clock
 from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
 
-PROVIDER_PAUSE_SECONDS = 5.0
-"""The pause before a provider that failed is started again."""
+PROVIDER_RESTART_PAUSE_SECONDS = 5.0
+"""A provider that has failed is started again after this many seconds."""
 
 _log = structlog.get_logger(__name__)
 
@@ -26,10 +26,8 @@ _log = structlog.get_logger(__name__)
 class LeaderWork:
     """Starts and stops the providers and the automatic proposals, which run only while this node is the leader.
 
-    Args:
-        spawn: runs a coroutine in the background.
-        rejoining_stores: returns the stores that wait to be accepted as members.
-        boots_default: whether the default project is booted without a caller.
+    ``spawn`` runs a coroutine in the background. ``rejoining_stores`` returns the new stores that wait to be accepted
+    as members. ``boots_default`` says whether the leader boots the project ``default`` without waiting for a caller.
     """
 
     def __init__(
@@ -48,10 +46,13 @@ class LeaderWork:
         """Cancelled tasks that may not have ended yet."""
 
     def start(self, leadership: Leadership, providers: Sequence[Provider]) -> None:
-        """Start the leader's work for a new term, or restart it with other providers or another key."""
+        """Start the leader's providers and automatic proposals for a new term.
+
+        If they are already running, restart them with the given ``providers`` and ``leadership``.
+        """
         self.stop()
         self._leadership = leadership
-        automatic = AutomaticProposals(
+        automatic = AutomaticProposer(
             leadership, boots_default=self._boots_default, rejoining_stores=self._rejoining_stores
         )
         leadership.on_applied.append(automatic.on_applied)
@@ -67,7 +68,7 @@ class LeaderWork:
 
     @property
     def is_running(self) -> bool:
-        """Whether the leader's work has been started and not stopped since."""
+        """Return whether the leader's providers and automatic proposals have been started and not stopped since."""
         return self._leadership is not None
 
     def listeners(self) -> Iterator[Callable[[Applied], None]]:
@@ -75,9 +76,10 @@ class LeaderWork:
         yield from () if self._leadership is None else self._leadership.on_applied
 
     async def _run_provider(self, provider: Provider, leadership: Leadership) -> None:
-        """Run a provider, and restart it if it fails. A failure affects only the provider, never the node.
+        """Run ``provider``, and restart it if it fails. A failure affects only the provider, never the node.
 
-        Earlier tasks end first, since one of them may still run the same provider.
+        First wait for the cancelled tasks of an earlier start to end, since such a task may still be running the same
+        provider.
         """
         if self._ending:
             await asyncio.wait(self._ending)
@@ -89,4 +91,4 @@ class LeaderWork:
             except Exception as error:
                 provider.problem = f"{type(error).__name__}: {error}"[:300]
                 _log.exception("a provider failed; it is started again", provider=provider.name)
-            await self._clock.sleep(PROVIDER_PAUSE_SECONDS)
+            await self._clock.sleep(PROVIDER_RESTART_PAUSE_SECONDS)

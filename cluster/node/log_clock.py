@@ -1,4 +1,6 @@
-"""Gives Raft the timestamps of log entries, which it cannot decode itself (`cluster.raft.interfaces.LogTime`)."""
+"""Gives Raft the timestamps of log entries, because Raft cannot decode the entries itself
+(`cluster.raft.interfaces.LogTime`).
+"""
 
 from __future__ import annotations
 
@@ -13,8 +15,8 @@ class LogClock:
     def __init__(self, machine: Machine, clock: Clock) -> None:
         self._machine, self._clock = machine, clock
 
-    def stamp_of(self, payload: bytes) -> int:
-        """Return the timestamp in an encoded log entry. Raise Corrupt if it has none."""
+    def read_payload_stamp_us(self, payload: bytes) -> int:
+        """Return the timestamp in an encoded log entry. Raise ``CorruptDataError`` if the entry has no timestamp."""
         return entry.read_entry_stamp_us(payload)
 
     def newest(self) -> int:
@@ -26,5 +28,5 @@ class LogClock:
         return log_time.compute_entry_time_us(self._machine, self._clock.wall_us())
 
     def is_accepted(self) -> bool:
-        """Return whether an admin has accepted the clocks as they are now."""
+        """Return whether an admin's command to accept the nodes' current clocks is in effect."""
         return log_time.is_clock_acceptance_active(self._machine, self._clock.wall_us())

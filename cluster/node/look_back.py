@@ -1,8 +1,8 @@
 """Reconstructs earlier states of projects in a child process (cluster/integrity/earlier_state.py), one at a time.
 
-The node only sends that process the newest entries, in small slices, and checks the result against its records. So
-callers and consensus notice little of it, however far back it goes. The history may outlast the records of a project,
-but nothing is shown that the records no longer have.
+The node only sends that process the newest log entries, in small slices, and checks the result against its records. So
+a reconstruction hardly delays callers or consensus, however far back it goes. The history of log entries may outlast
+the records of a project, but no state is shown whose records have been removed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import msgspec
 import structlog
 
 from cluster.integrity.earlier_state import (
-    TOO_OLD,
+    TOO_OLD_REASON,
     AncestorCluster,
     LedgerKey,
     PastStateQuery,
@@ -29,23 +29,24 @@ from cluster.integrity.earlier_state import (
 from cluster.raft.driver import Raft
 from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_python_command
 from cluster.runtime.clock import Clock, wait_until_deadline
-from cluster.storage.history import LENGTH_BYTES, History, LogMark, encode_frame
+from cluster.storage.history import FRAME_LENGTH_BYTES, History, LogMark, encode_frame
 from cluster.storage.store import Store
 from swoosh import idempotency, limits, state, wal
 from swoosh.genesis import Genesis, RestoreOrigin, cluster_id, iter_genesis_lineage
 from swoosh.outcome import Code, Unavailable, build_not_admitted
 from swoosh.state import Project, Row
 
-SLICE = 64
-"""How many keys are looked up, or rows decoded, before other requests get a turn."""
-LATEST = limits.INTEGER_MAX
-"""Greater than every index and every stamp."""
+ROWS_PER_SLICE = 64
+"""This many idempotency keys are looked up, or this many rows are decoded, before other requests get a turn."""
+LATEST_LOG_POSITION = limits.INTEGER_MAX
+"""This number is greater than every log index and every timestamp, so it stands for the end of the log."""
 
 _log = structlog.get_logger(__name__)
 
 
 class PastState(msgspec.Struct, frozen=True):
-    """A project's state after the log entry at ``index``, with the steps that were requested.
+    """Holds a project's state after the log entry at ``index``, and the steps that led to that state if they were
+    requested.
 
     ``project`` is None if the project did not exist yet.
     """
@@ -63,18 +64,20 @@ class PastStateReader:
         self._cluster_id, self._store, self._raft, self._clock = cluster_id(genesis), store, raft, clock
         self._semaphore = asyncio.Semaphore(1)  # protects no data: it limits these reads to one processor
 
-    def oldest_index(self, project: str) -> int | None:
-        """Return the log index of a project's oldest state that can be shown, or None if there is none yet."""
-        removed = self._store.removed_records(project)
+    def find_oldest_state_index(self, project: str) -> int | None:
+        """Return the log index of the project's oldest state that can be reconstructed, or None if the node has no
+        history yet.
+        """
+        removed = self._store.read_removed_records(project)
         lower_bound = max(self._store.erased_at, removed.index if removed else 0)
         return next((max(part.begin.index, lower_bound) for part in self.history.parts()), None)
 
     async def read_past_state(
         self, project: str, upto: LogMark, deadline: float, *, since: LogMark | None = None, steps_max: int = 0
     ) -> PastState | StateNotKept | Unavailable:
-        """Reconstruct a project's state at the position ``upto``, by ``deadline`` (monotonic seconds).
+        """Reconstruct a project's state at the log position ``upto``, by ``deadline`` (monotonic seconds).
 
-        With ``since``, also return up to ``steps_max`` of the steps that led from there to that state.
+        With ``since``, also return up to ``steps_max`` of the steps that led from the position ``since`` to that state.
         """
         if (since or upto).index < self._store.erased_at:
             return StateNotKept(self._erasure_reason)
@@ -91,8 +94,8 @@ class PastStateReader:
     async def _compute_and_verify(self, question: PastStateQuery) -> PastState | StateNotKept:
         async with self._semaphore:
             answer = await self._run_child_process(question)
-        if answer == StateNotKept(TOO_OLD) and self._store.erased_at:
-            return StateNotKept(f"{TOO_OLD}; {self._erasure_reason}")
+        if answer == StateNotKept(TOO_OLD_REASON) and self._store.erased_at:
+            return StateNotKept(f"{TOO_OLD_REASON}; {self._erasure_reason}")
         if isinstance(answer, StateNotKept):
             return answer
         project = await self._assemble_project(question.project, answer.rows) if answer.rows else None
@@ -128,7 +131,7 @@ class PastStateReader:
         assert process.stdin is not None and process.stdout is not None
         process.stdin.write(encode_frame(question))
         parts = self.history.parts()
-        index = parts[-1].end.index + 1 if parts else LATEST
+        index = parts[-1].end.index + 1 if parts else LATEST_LOG_POSITION
         while index <= min(question.upto.index, self._raft.applied_index) and (
             entries := self._raft.read_payloads(index)
         ):
@@ -147,7 +150,7 @@ class PastStateReader:
         """Read the stored outcomes for these idempotency keys. Keys without an outcome are left out."""
         entries = []
         for number, (project, key) in enumerate(keys):
-            if number % SLICE == 0:
+            if number % ROWS_PER_SLICE == 0:
                 await self._clock.sleep(0)
             if (entry := self._store.ledger(project, key)) is not None:
                 entries.append((project, key, idempotency.encode(entry)))
@@ -157,7 +160,7 @@ class PastStateReader:
         steps = state.load_project_in_steps(project, [(path, data) for path, data in rows if data is not None])
         while True:
             try:
-                for _ in range(SLICE):
+                for _ in range(ROWS_PER_SLICE):
                     next(steps)
             except StopIteration as done:
                 assembled: Project = done.value
@@ -169,18 +172,22 @@ class PastStateReader:
         return f"entry {self._store.erased_at} has erased a project, and with it all earlier states"
 
     def _refuse_if_removed(self, project: Project, answer: ReconstructedState) -> StateNotKept | None:
-        """Return a refusal if the result shows data from before an erasure or from removed records, and else None."""
+        """Return a refusal if the reconstructed ``answer`` would show data from before an erasure, or from records
+        that were removed. Otherwise, return None.
+        """
         erased_at, step = self._store.erased_at, next(iter(answer.steps), None)
         if answer.at.index < erased_at or (step and step.index <= erased_at):  # that step's changes show what it erased
             return StateNotKept(self._erasure_reason)
-        removed = self._store.removed_records(project.id)
+        removed = self._store.read_removed_records(project.id)
         if removed and (project.seq < removed.seq or (step and step.seq <= removed.seq)):
             return StateNotKept(f"records 1 to {removed.seq} of {project.id} were removed")
         return None
 
     def _matches_records(self, project: Project) -> bool:
-        """Return whether a reconstructed project has the hashes that the stored record with its number names."""
-        if (removed := self._store.removed_records(project.id)) and removed.seq == project.seq:
+        """Return whether the reconstructed ``project`` has the same hashes as the stored WAL record with its
+        sequence number.
+        """
+        if (removed := self._store.read_removed_records(project.id)) and removed.seq == project.seq:
             return (removed.record_hash, removed.state_hash) == (project.wal_head, project.state_hash)
         record = self._store.record(project.id, project.seq)
         if record is None or wal.compute_record_hash(record) != project.wal_head:
@@ -189,12 +196,12 @@ class PastStateReader:
 
 
 def _list_ancestor_clusters(genesis: Genesis) -> Iterator[AncestorCluster]:
-    """Yield the clusters from which this one was restored, the latest first."""
+    """Yield the clusters from which the cluster with this ``genesis`` was restored, the latest first."""
     for each in iter_genesis_lineage(genesis):
         if isinstance(each.origin, RestoreOrigin):
             yield AncestorCluster(cluster_id(each.origin.genesis), each.origin.index)
 
 
 async def _read_frame(answers: asyncio.StreamReader, kind: Any) -> Any:
-    size = int.from_bytes(await answers.readexactly(LENGTH_BYTES))
+    size = int.from_bytes(await answers.readexactly(FRAME_LENGTH_BYTES))
     return msgspec.msgpack.decode(await answers.readexactly(size), type=kind)

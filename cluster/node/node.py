@@ -20,33 +20,33 @@ from cluster.network.outbound import OutboundClient, OutboundRules
 from cluster.network.peer_calls import PeerConnections
 from cluster.node import integrations_setup
 from cluster.node.address_book import AddressBook
-from cluster.node.automatic_votes import AutomaticVotes
+from cluster.node.automatic_votes import AutomaticCouncilVoter
 from cluster.node.background import BackgroundTasks
-from cluster.node.catch_up import CatchUp
-from cluster.node.change_readiness import ChangeReadiness
-from cluster.node.cleanup import Cleanup
-from cluster.node.disk_space import DiskSpace
+from cluster.node.catch_up import LogCatchUp
+from cluster.node.change_readiness import MemberChangeReadiness
+from cluster.node.cleanup import ErasureCleanup
+from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.node.election_log import ElectionLog
 from cluster.node.forwarder import Forwarder
-from cluster.node.greetings import Greetings
-from cluster.node.health import CHECK_SECONDS, Health
-from cluster.node.identity import build_identity
+from cluster.node.greetings import GreetingExchange
+from cluster.node.health import HEALTH_CHECK_INTERVAL_SECONDS, NodeHealthTracker
+from cluster.node.identity import build_cluster_identity
 from cluster.node.leader_work import LeaderWork
 from cluster.node.log_clock import LogClock
 from cluster.node.look_back import PastStateReader
 from cluster.node.parts import DEFAULT_INTERVALS, NodeDependencies, NodeIntervals
-from cluster.node.peer_checks import PeerChecks
-from cluster.node.plugin import Plugin
+from cluster.node.peer_checks import PeerChecker
+from cluster.node.plugin import NodePlugin
 from cluster.node.reader import ReadBarrier
 from cluster.node.refusal_log import RefusalLog
-from cluster.node.shared_settings import JoiningSettings
-from cluster.node.signing_key import find_key_problem
+from cluster.node.shared_settings import JoiningSettingsComparer
+from cluster.node.signing_key import find_signing_key_problem
 from cluster.node.submitter import Submitter
-from cluster.node.unfit_leader import LeaderFitness
+from cluster.node.unfit_leader import LeaderFitnessMonitor
 from cluster.proposals import chart_support
-from cluster.proposals.admission import Admission
+from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.batch_limit import BatchLimit
-from cluster.proposals.chart_support import Objection
+from cluster.proposals.chart_support import LeaderObjection
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.proposals.gap_check import find_gap_objection
 from cluster.proposals.project_quota import ProjectQuota
@@ -78,14 +78,14 @@ from swoosh.genesis import Genesis
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Code
 
-COMPACT_SECONDS = 1.0
+LOG_COMPACTION_INTERVAL_SECONDS = 1.0
 
-MakeProviders = Callable[[OutboundRules, Store], Iterable[Provider]]
+ProviderFactory = Callable[[OutboundRules, Store], Iterable[Provider]]
 
 _log = structlog.get_logger(__name__)
 
 
-def create_installer(
+def create_snapshot_installer(
     config: NodeConfig, others: Sequence[str], place: SnapshotInbox, peers: PeerConnections, clock: Clock
 ) -> SnapshotInstaller:
     """Create the installer that downloads snapshots from the other nodes."""
@@ -95,10 +95,10 @@ def create_installer(
 
 
 class Node:
-    """One member of the cluster.
+    """Assembles and runs one member of the cluster.
 
-    Everything it needs from outside is passed in, so it also runs on a virtual clock, an in-memory store and a
-    simulated network. ``start`` joins the cluster; ``stop`` hands leadership over and leaves.
+    Everything that the node needs from outside is passed in, so it also runs on a virtual clock, an in-memory store and
+    a simulated network. ``start`` joins the cluster, and ``stop`` hands leadership over and leaves.
     """
 
     def __init__(
@@ -109,7 +109,7 @@ class Node:
         parts: NodeDependencies,
         *,
         pace: NodeIntervals = DEFAULT_INTERVALS,
-        make_providers: MakeProviders | None = None,
+        make_providers: ProviderFactory | None = None,
     ) -> None:
         """Build the node's parts. ``make_providers`` replaces the providers that the configuration names.
 
@@ -130,21 +130,21 @@ class Node:
         self.insecure, self.first_index = genesis.insecure, restore.compute_first_index(genesis)
         machine = self.machine = Machine(chart, genesis_document.cluster_id(genesis), store)
         earlier = genesis_document.list_earlier_cluster_ids(genesis)
-        self.admission = Admission(machine, insecure=self.insecure, earlier=earlier)
+        self.admission = AdmissionChecker(machine, insecure=self.insecure, earlier=earlier)
         self.time_observer = TimeObserver(machine, store, clock)
         self.votes = VoteCollector(machine)
         gate = self.license = LicenseGate(machine, clock, earlier)
         self.outbound_rules = integrations_setup.build_outbound_rules(config, clock, gate)
         self._make_providers = make_providers
-        self.plugins: Sequence[Plugin] = ()
+        self.plugins: Sequence[NodePlugin] = ()
         scanner = Scanner(config.policy)
         self.signer = NodeSigner(machine, clock, parts.key, scanner=scanner)
 
-        quota = self._quota = ProjectQuota(chart, store.first_records(), config.file.projects_per_signer)
+        quota = self._quota = ProjectQuota(chart, store.iterate_first_records(), config.file.projects_per_signer)
         self._genesis, self._members = genesis, machine.registry.cluster.members
         self.addresses = AddressBook(config) if parts.addresses is None else parts.addresses
-        self.installer = create_installer(config, (), parts.place, parts.peers, clock)
-        self.peer_checks = PeerChecks(config, parts.peers, clock, parts.entropy, self.spawn)
+        self.installer = create_snapshot_installer(config, (), parts.place, parts.peers, clock)
+        self.peer_checks = PeerChecker(config, parts.peers, clock, parts.entropy, self.spawn)
         self._forwarder = Forwarder(self.peer_checks, clock)
         self.raft = self._create_raft(genesis, chart, quota, pace)
         self.checkpoints = Checkpointer(
@@ -153,7 +153,7 @@ class Node:
             handover_timeout=2 * config.timing.election_max,
         )
         self.donor = SnapshotDonor(config.node_id, parts.shelf, clock)
-        self.snapshots = self._create_snapshots(chart, pace)
+        self.snapshots = self._create_snapshot_taker(chart, pace)
         self.scrubber = StoreScrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
         self.look_back = None
         if parts.history is not None:
@@ -165,7 +165,7 @@ class Node:
             stall_timeout=config.timing.election_min,
         )
         self.cleanup = self._create_cleanup()
-        self.disk_space = DiskSpace(clock, min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB)
+        self.disk_space = DiskSpaceForecaster(clock, min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB)
         self.refusals = RefusalLog(store.record_refusal, clock, lambda: self.raft.stalled_s is None)
         self._create_member_change_parts()
         self.health = self._create_health(gate)
@@ -199,14 +199,14 @@ class Node:
             clock=self.clock,
             entropy=parts.entropy,
             timing=config.timing,
-            identity=build_identity(genesis, chart, self.store),
+            identity=build_cluster_identity(genesis, chart, self.store),
             applied=machine.position.index,
             keep=config.keep,
             install=self.installer.request,
             may_lead=lambda hello: chart_support.supports_chart(hello, machine.registry.cluster.chart.chart_hash),
         )
 
-    def _create_snapshots(self, chart: Chart, pace: NodeIntervals) -> SnapshotTaker:
+    def _create_snapshot_taker(self, chart: Chart, pace: NodeIntervals) -> SnapshotTaker:
         return SnapshotTaker(
             self.store,
             self._parts.shelf,
@@ -217,14 +217,14 @@ class Node:
             first_after=pace.first_snapshot_seconds,
             apart=pace.snapshots_apart_seconds,
             check=self._parts.check_snapshot,
-            on_contradiction=self.checkpoints.compare_and_stop,
+            on_contradiction=self.checkpoints.compare_hashes_and_exit,
             is_lent=self.donor.is_lent,
             recall=self.donor.cancel_loan,
             may_write=lambda: self.raft.stalled_s is None,
         )
 
-    def _create_cleanup(self) -> Cleanup:
-        return Cleanup(
+    def _create_cleanup(self) -> ErasureCleanup:
+        return ErasureCleanup(
             *(self.machine, self.store, self._parts.purger, self.clock),
             raft=self.raft,
             proposals=self._proposals,
@@ -235,26 +235,28 @@ class Node:
         )
 
     def _create_member_change_parts(self) -> None:
-        """Build the parts that talk to nodes outside of this node's Raft group."""
+        """Build the parts that a change of members needs, which talk to nodes outside of this node's Raft group."""
         raft, machine, peers, clock = self.raft, self.machine, self._parts.peers, self.clock
-        self._joining_settings = JoiningSettings(self.config, self._parts.entropy)
-        self.greetings = Greetings(
+        self._joining_settings = JoiningSettingsComparer(self.config, self._parts.entropy)
+        self.greetings = GreetingExchange(
             *(raft, machine, self.installer, self.addresses, peers, clock),
             spawn=self.spawn,
             principal=lambda: self._key.principal,
             # A member whose disk is nearly full already must not hold up the move to larger ones.
-            problem=lambda: raft.suspended or (self.disk.slowness if raft.is_voter else self.disk.problem),
+            problem=lambda: raft.suspended or (self.disk.slow_sync_problem if raft.is_voter else self.disk.problem),
             settings=self._joining_settings,
         )
-        self.catch_up = CatchUp(raft, machine, self.greetings, self.installer, peers, clock)
+        self.catch_up = LogCatchUp(raft, machine, self.greetings, self.installer, peers, clock)
         skew_max_us = self.config.timing.skew_max_us
-        self.member_change = ChangeReadiness(
-            machine, self.greetings.last_result, self._collect_member_builds, skew_max_us
+        self.member_change = MemberChangeReadiness(
+            machine, self.greetings.get_last_greeting_result, self._collect_member_builds, skew_max_us
         )
 
-    def _create_health(self, gate: LicenseGate) -> Health:
+    def _create_health(self, gate: LicenseGate) -> NodeHealthTracker:
         election_max = self.config.timing.election_max
-        health = Health(self.raft, self.disk, self.installer, self.peer_checks, self.clock, election_max=election_max)
+        health = NodeHealthTracker(
+            self.raft, self.disk, self.installer, self.peer_checks, self.clock, election_max=election_max
+        )
         health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
             lambda: (
@@ -262,7 +264,9 @@ class Node:
             ),  # a wrong clock lets every license look expired
             lambda: None if self.certificate is None else self.certificate.describe_problem(),
             lambda: (
-                find_key_problem(self._key.principal, self.machine.registry, self.config) if health.caught_up else None
+                find_signing_key_problem(self._key.principal, self.machine.registry, self.config)
+                if health.caught_up
+                else None
             ),
             lambda: self.peer_checks.describe_problem(self.raft.leader),
         ]
@@ -289,9 +293,11 @@ class Node:
     def _add_listeners(self, gate: LicenseGate, quota: ProjectQuota) -> None:
         """Build the parts that react to applied entries and to changes of leader."""
         raft, config, clock = self.raft, self.config, self.clock
-        self._unfit = LeaderFitness(config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock)
+        self._unfit = LeaderFitnessMonitor(
+            config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock
+        )
         self._work = LeaderWork(clock, self.spawn, raft.rejoining_stores, boots_default=not self.insecure)
-        self._automatic_votes = AutomaticVotes(self.signer, self.submitter.tally_votes)
+        self._automatic_votes = AutomaticCouncilVoter(self.signer, self.submitter.tally_votes)
         self.on_leader: list[Callable[[], None]] = []
         """These are called when this node's role, its term or its known leader has changed."""
         self.on_applied: list[Callable[[Applied], None]] = [
@@ -304,13 +310,15 @@ class Node:
 
     @property
     def chart(self) -> Chart:
-        """The statechart that is active at this node's position in the log."""
+        """Return the statechart that is active at this node's position in the log."""
         return self.machine.chart
 
     # --- start and stop -----------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Replay what is committed, join the group, and catch up in the background."""
+        """Replay the committed log entries, join the Raft group, and start the background tasks, including catching
+        up with the leader.
+        """
         started_at = self.clock.monotonic()
         await self.raft.start()
         self._check_regularly()
@@ -366,18 +374,17 @@ class Node:
 
     @property
     def providers(self) -> tuple[Provider, ...]:
-        """The providers that run while this node is the leader."""
+        """Return the providers that run while this node is the leader."""
         return (*self._providers, self.votes, *(each for plugin in self.plugins for each in plugin.providers))
 
     def set_signing_key(self, key: NodeKey) -> None:
-        """Use this key for everything that the node signs from now on.
+        """Use ``key`` for everything that the node signs from now on.
 
-        Raises:
-            Misconfigured: the cluster would refuse what the key signs.
+        Raise ``Misconfigured`` if the cluster would refuse signatures of that key.
         """
         if key.principal == self._key.principal:
             return
-        if (problem := find_key_problem(key.principal, self.machine.registry, self.config)) is not None:
+        if (problem := find_signing_key_problem(key.principal, self.machine.registry, self.config)) is not None:
             raise Misconfigured(f"{self.config.node_id}: {problem}")
         self._key = key
         self.signer.set_key(key)
@@ -388,7 +395,7 @@ class Node:
         """Begin to shut down: admit no more proposals, report "not ready", and transfer leadership.
 
         Return when the new leader is known, or after an election timeout. Requests are still answered: this leader
-        commits those in flight, and the others are held for the next leader.
+        commits the proposals in flight, and all other proposals wait for the next leader.
         """
         self.health.stopping = True
         self._proposals.refuse_queued("this node is shutting down")
@@ -420,10 +427,12 @@ class Node:
         self._forwarder.stop()
 
     async def _compact_log_regularly(self) -> None:
-        """Keep the log short: delete entries that the newest snapshot covers, and request a snapshot when it is
-        long."""
+        """Compact the log regularly, until cancelled.
+
+        Delete the entries that the newest verified snapshot covers, and request a new snapshot when the log is long.
+        """
         while True:
-            await self.clock.sleep(COMPACT_SECONDS)
+            await self.clock.sleep(LOG_COMPACTION_INTERVAL_SECONDS)
             if self.raft.retention.needs_snapshot():
                 self.snapshots.request()
             self.raft.compact(self.snapshots.verified)
@@ -433,7 +442,7 @@ class Node:
             self._run_periodic_checks()
         except Exception as error:
             exits.exit_on_unhandled_error("the node's periodic check raised an unexpected exception", error)
-        self._check_timer = self.clock.call_later(CHECK_SECONDS, self._check_regularly)
+        self._check_timer = self.clock.call_later(HEALTH_CHECK_INTERVAL_SECONDS, self._check_regularly)
 
     def _run_periodic_checks(self) -> None:
         """Check the checkpoints, the disk, the leader's fitness and the node's health. This runs twice a second."""
@@ -442,7 +451,7 @@ class Node:
         self.disk_space.add_sample(self.disk.free_bytes)
         if self.disk.is_stalled:
             self._proposals.refuse_queued(self.disk.problem or "", Code.DISK_SLOW)
-        if successor := self._unfit.choose_successor(self.raft.role is Role.LEADER, self.raft.successors):
+        if successor := self._unfit.choose_successor(self.raft.role is Role.LEADER, self.raft.list_possible_successors):
             _ = self.spawn(self._transfer_leadership_to(successor))
         self.health.check()
         self.refusals.flush()
@@ -474,7 +483,9 @@ class Node:
             return
         self._members = members
         if members.config_epoch != before.config_epoch:
-            self.raft.seal(build_identity(self._genesis, self.machine.build, self.store), tuple(sorted(members.nodes)))
+            self.raft.seal(
+                build_cluster_identity(self._genesis, self.machine.build, self.store), tuple(sorted(members.nodes))
+            )
         self._propagate_members()
         if members.change and members.change != before.change:
             if not members.change.sealed_at:
@@ -482,8 +493,9 @@ class Node:
             self.greetings.on_member_change()
 
     def _propagate_members(self) -> None:
-        """Tell the node's parts who the members are, what their addresses are, and which of their stores are
-        accepted."""
+        """Tell the node's parts who the cluster's members are, what the members' addresses are, and which store is
+        accepted for each member.
+        """
         members, me = self._members, self.config.node_id
         self.addresses.update(members)
         self.installer.others = self.addresses.others
@@ -509,7 +521,7 @@ class Node:
     def _start_leader_work(self) -> None:
         """Start or restart the leader's background work, if this node is the leader.
 
-        A suspended leader does none of it, because its state is old or wrong.
+        A suspended leader starts no such work, because its state is old or wrong.
         """
         if self.raft.role is not Role.LEADER or self.raft.suspended is not None:
             return
@@ -528,7 +540,7 @@ class Node:
         if reason is not None:
             self.raft.suspend(reason)
 
-    def _find_objection(self, item: Item) -> Objection | None:
+    def _find_objection(self, item: Item) -> LeaderObjection | None:
         return (
             chart_support.find_chart_objection(item, self.machine, self._collect_member_builds)
             or self.member_change.find_objection(item)
@@ -538,5 +550,5 @@ class Node:
 
     def _collect_member_builds(self) -> dict[str, Hello | None]:
         """Return what each member has reported about its build, or None for a member that cannot be reached."""
-        me = {self.config.node_id: self.raft.local_hello()}
+        me = {self.config.node_id: self.raft.build_local_hello()}
         return dict.fromkeys(self.raft.peer_ids) | self.raft.hellos() | me

@@ -1,7 +1,7 @@
 """Defines what a node needs from its surroundings, such as clock, disk and network.
 
-The server, the simulation and the tests all build the same `Node`. They differ in its ``NodeDependencies``: real
-clocks, disks and sockets in one case, and simulated ones in the others.
+The server, the simulation and the tests all build the same `Node`, with different ``NodeDependencies``. The server
+passes real clocks, disks and sockets, and the simulation and the tests pass simulated ones.
 """
 
 from __future__ import annotations
@@ -13,20 +13,20 @@ from cluster.network.outbound import CallSender
 from cluster.network.peer_calls import PeerConnections
 from cluster.node.address_book import AddressBook
 from cluster.raft.driver import RaftTransport
-from cluster.raft.journal import MEMORY_ENTRIES
+from cluster.raft.journal import CACHED_ENTRIES_MAX
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
-from cluster.security.caller_certificate import CallerCertificate
+from cluster.security.caller_certificate import CallerCertificateReloader
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import NodeCertificateReloader
-from cluster.storage.archive import DiskFolder, OpenFolder
+from cluster.storage.archive import ArchiveFolderOpener, DiskArchiveFolder
 from cluster.storage.disk_usage import DiskUsage
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue
 from cluster.storage.purge import Purger
 from cluster.storage.snapshot_install import SnapshotInbox
-from cluster.storage.snapshot_turns import SECTION_ENTRIES
-from cluster.storage.snapshots import FIRST_AFTER_SECONDS, MIN_INTERVAL_SECONDS, SnapshotCheck, SnapshotStorage
+from cluster.storage.snapshot_turns import LOG_SECTION_ENTRIES
+from cluster.storage.snapshots import FIRST_SNAPSHOT_DELAY_SECONDS, MIN_INTERVAL_SECONDS, SnapshotCheck, SnapshotStorage
 from cluster.storage.sync_marker import Witness
 from cluster.storage.syncer import Syncer
 from swoosh import limits
@@ -34,26 +34,28 @@ from swoosh import limits
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeDependencies:
-    """Everything that a node needs from outside. The caller opens these, and closes them after the node has stopped.
+    """Holds everything that a node needs from outside.
 
-    Attributes:
-        kv: the store of this node, with any installed snapshot already in place (``install.finish_install``).
-        witness: remembers how far the store had synced.
-        syncer: runs the writes of the log.
-        shelf: keeps this node's snapshots.
-        place: receives snapshots from peers.
-        purger: removes erased data from the files.
-        transport: carries consensus messages between members.
-        peers: carries requests to other members (cluster/network/peer_calls.py).
-        send: sends a request to an outside system.
-        free_bytes: how much may still be written to the disk of the store.
-        measure_disk: measures what occupies the disk; None if the node has no real disk.
-        check_snapshot: examines each new snapshot; None skips that.
-        history: the old log entries from which earlier states are reconstructed; None if this node keeps none.
-        certificate: what this node shows to the other members; None if it has none.
-        caller_certificate: what this node shows to its callers; None if it has no TLS for them.
-        archive: opens the folder that the configuration names as the archive.
-        addresses: where ``transport`` and ``peers`` find the other nodes; None if they need no addresses.
+    The caller opens these resources, and closes them after the node has stopped.
+
+    - ``kv``: Holds the store of this node, with any installed snapshot already in place (``install.finish_install``).
+    - ``witness``: Remembers how far the store had synced.
+    - ``syncer``: Runs the writes of the log.
+    - ``shelf``: Keeps this node's snapshots.
+    - ``place``: Receives snapshots from peers.
+    - ``purger``: Removes erased data from the files.
+    - ``transport``: Carries consensus messages between members.
+    - ``peers``: Carries requests to other members (cluster/network/peer_calls.py).
+    - ``send``: Sends a request to an outside system.
+    - ``free_bytes``: Returns how many bytes may still be written to the store's disk.
+    - ``measure_disk``: Measures what occupies the disk. It is None if the node has no real disk.
+    - ``check_snapshot``: Examines each new snapshot. None skips the examination.
+    - ``history``: Holds the old log entries from which earlier states are reconstructed. It is None if this node keeps
+      no history.
+    - ``certificate``: Provides the certificate that this node shows to the other members, if it has a certificate.
+    - ``caller_certificate``: Provides the certificate that this node shows to its callers, if it serves them over TLS.
+    - ``archive``: Opens the folder that the configuration names as the archive.
+    - ``addresses``: Tells ``transport`` and ``peers`` where the other nodes are. It is None if they need no addresses.
     """
 
     clock: Clock
@@ -73,24 +75,24 @@ class NodeDependencies:
     check_snapshot: SnapshotCheck | None = None
     history: History | None = None
     certificate: NodeCertificateReloader | None = None
-    caller_certificate: CallerCertificate | None = None
-    archive: OpenFolder = DiskFolder
+    caller_certificate: CallerCertificateReloader | None = None
+    archive: ArchiveFolderOpener = DiskArchiveFolder
     addresses: AddressBook | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeIntervals:
-    """How often a node makes checkpoints and snapshots, and how many log entries it keeps in memory.
+    """Sets how often a node makes checkpoints and snapshots, and how many log entries it keeps in memory.
 
-    Simulations and tests set smaller numbers, so that these things happen within a short run.
+    Simulations and tests set smaller numbers, so that checkpoints and snapshots occur within a short run.
     """
 
     checkpoint_entries: int = limits.CHECKPOINT_EVERY
-    snapshot_entries: int = SECTION_ENTRIES
+    snapshot_entries: int = LOG_SECTION_ENTRIES
     snapshot_seconds: float = MIN_INTERVAL_SECONDS
-    first_snapshot_seconds: float = FIRST_AFTER_SECONDS
+    first_snapshot_seconds: float = FIRST_SNAPSHOT_DELAY_SECONDS
     snapshots_apart_seconds: float = 10.0
-    log_entries_in_memory: int = MEMORY_ENTRIES
+    log_entries_in_memory: int = CACHED_ENTRIES_MAX
 
 
 DEFAULT_INTERVALS = NodeIntervals()

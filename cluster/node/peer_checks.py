@@ -1,12 +1,14 @@
-"""Members regularly check that they could forward to each other, and that their shared settings are equal.
+"""Lets members regularly check that they could forward proposals to each other, and that their shared settings are
+equal.
 
-A consensus link proves neither. Only one of two members dials it, so a node whose address has changed can have all its
-links, and even lead, while nobody can forward to it. A check takes the same way as forwarded proposals.
+A Raft link between two members proves neither of these. Only one of the two members opens the link, so a node whose
+address has changed can have all its links, and even lead, while nobody can forward to it. A check takes the same way as
+forwarded proposals.
 
-Only members with a consensus link are checked; one without is already known to be unavailable. Any response counts as
-success, also a refusal, and also the response to a forwarded proposal. So neither overload nor a release without this
-call makes a member look unreachable. Request and response both say whom their sender cannot reach, since a node that
-nobody reaches can only learn of it by asking.
+Only members with a Raft link are checked, because a member without a link is already known to be unavailable. Any
+response counts as success, including a refusal and the response to a forwarded proposal. So neither overload nor an
+older release that lacks this call makes a member look unreachable. Both the request and the response list the members
+that their sender cannot reach, since a node that nobody can reach learns of that problem only through its own requests.
 """
 
 from __future__ import annotations
@@ -22,23 +24,29 @@ from msgspec.msgpack import Decoder
 from cluster.config import NodeConfig
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
-from cluster.node.shared_settings import KEY_BYTES, SettingDigests
+from cluster.node.shared_settings import DIGEST_KEY_BYTES, SettingDigests
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.randomness import Entropy
 
 EVERY_SECONDS, RETRY_SECONDS = 2.0, 0.5
-ANSWER_ELECTIONS = 3
-"""A check waits this many election timeouts for its answer. A leader that is slower than that is deposed anyway."""
-FAILURES = 3
+CHECK_ELECTION_TIMEOUTS = 3
+"""A check of a peer waits this many election timeouts for its response.
+
+A leader that responds more slowly loses its leadership anyway.
+"""
+UNREACHABLE_AFTER_FAILURES = 3
 """A member is unreachable after this many failed checks in a row."""
-FRESH_SECONDS = 3 * EVERY_SECONDS
-"""Another member's report of whom it cannot reach is valid for this long."""
+PEER_REPORT_VALID_SECONDS = 3 * EVERY_SECONDS
+"""Another member's list of the members that it cannot reach is valid for this many seconds."""
 
 _log = structlog.get_logger(__name__)
 
 
 class PeerCheckRequest(msgspec.Struct, frozen=True):
-    """A member's check of a peer. It lists whom the sender cannot reach, and the digests of its settings."""
+    """Holds the request with which a member checks a peer.
+
+    It lists the members that the sender cannot reach, and the digests of the sender's settings.
+    """
 
     unreachable: tuple[str, ...]
     key: bytes
@@ -46,20 +54,23 @@ class PeerCheckRequest(msgspec.Struct, frozen=True):
 
 
 class PeerCheckResponse(msgspec.Struct, frozen=True):
-    """The response to a peer's check. It lists whom the sender cannot reach, and which settings differ."""
+    """Holds the response to a peer's check.
+
+    It lists the members that the responding node cannot reach, and the settings in which the two nodes differ.
+    """
 
     unreachable: tuple[str, ...]
     differing: tuple[str, ...]
 
 
-CHECK = PeerCall[PeerCheckRequest, PeerCheckResponse](
+PEER_CHECK_CALL = PeerCall[PeerCheckRequest, PeerCheckResponse](
     "/peer/check", Decoder(PeerCheckRequest), Decoder(PeerCheckResponse), 16 << 10
 )
 
 
 @dataclass(slots=True)
 class _PeerStatus:
-    """The results of checking one member since its consensus link came up."""
+    """Holds the results of checking one member since the Raft link to that member came up."""
 
     due_at: float = float("-inf")
     is_asked: bool = False
@@ -71,8 +82,9 @@ class _PeerStatus:
     differing: tuple[str, ...] = ()
 
 
-class PeerChecks:
-    """Checks regularly that this node can forward to the other members, and that their settings match its own.
+class PeerChecker:
+    """Checks regularly that this node can forward proposals to the other members, and that their settings match this
+    node's settings.
 
     Forward proposals through `send`, so that their responses count as successful checks too.
     """
@@ -86,13 +98,13 @@ class PeerChecks:
         spawn: Callable[[Coroutine[Any, Any, None]], object],
     ) -> None:
         self._me, self._peers, self._clock, self._spawn = config.node_id, peers, clock, spawn
-        self._answer_seconds = ANSWER_ELECTIONS * config.timing.election_max
-        self._key = entropy.token(KEY_BYTES)
+        self._answer_seconds = CHECK_ELECTION_TIMEOUTS * config.timing.election_max
+        self._key = entropy.token(DIGEST_KEY_BYTES)
         self._statuses: dict[str, _PeerStatus] = {}
         self.set_config(config)
 
     def set_config(self, config: NodeConfig) -> None:
-        """Compare the settings of this configuration with those of the peers from now on."""
+        """Use the settings of ``config`` from now on when comparing this node's settings with those of its peers."""
         self._digests = SettingDigests(config)
 
     # --- asking and answering -----------------------------------------------------------------------------------------
@@ -111,10 +123,12 @@ class PeerChecks:
                 self._spawn(self._check_peer(name, peer))
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None) -> tuple[int, bytes]:
-        """Send a request to a member as `Peers.send` does, and record that the member has responded."""
+        """Send a request to the member ``peer`` as `PeerConnections.send` does, and record that the member has
+        responded.
+        """
         reply = await self._peers.send(peer, path, body)
         if status := self._statuses.get(peer):
-            if status.failures >= FAILURES:
+            if status.failures >= UNREACHABLE_AFTER_FAILURES:
                 _log.info("member reachable again", peer=peer)
             status.has_answered, status.failures = True, 0
         return reply
@@ -123,20 +137,25 @@ class PeerChecks:
         began = self._clock.monotonic()
         request = PeerCheckRequest(tuple(self.unreachable), self._key, self._digests.compute_digests(self._key))
         try:
-            answer = await run_with_timeout(self._clock, self._answer_seconds, CHECK.send_to_peer(self, name, request))
+            answer = await run_with_timeout(
+                self._clock, self._answer_seconds, PEER_CHECK_CALL.send_to_peer(self, name, request)
+            )
         except IncompatiblePeerError:
             pass  # the peer runs an older release, but it did respond
         except (UnreachableError, TimeoutError) as error:
             peer.failures, peer.failure = peer.failures + 1, str(error)
-            if peer.failures == FAILURES:
+            if peer.failures == UNREACHABLE_AFTER_FAILURES:
                 _log.warning("member unreachable for forwarding", peer=name, reason=peer.failure)
         else:
             self._record_report(name, answer.unreachable, answer.differing)
         peer.is_asked = False
         peer.due_at = began if peer.failures else began + EVERY_SECONDS
 
-    def on_check(self, name: str, check: PeerCheckRequest) -> PeerCheckResponse:
-        """Handle another member's check, and respond with whom this node cannot reach and which settings differ."""
+    def on_peer_check(self, name: str, check: PeerCheckRequest) -> PeerCheckResponse:
+        """Handle a check from the member ``name``.
+
+        Respond with the members that this node cannot reach, and with the settings in which the two nodes differ.
+        """
         differing = self._digests.find_differences(check.key, check.digests)
         self._record_report(name, check.unreachable, differing)
         return PeerCheckResponse(tuple(self.unreachable), differing)
@@ -154,43 +173,53 @@ class PeerChecks:
 
     @property
     def unreachable(self) -> dict[str, str]:
-        """The linked members to which this node cannot forward, each with the reason."""
-        return {name: peer.failure for name, peer in self._statuses.items() if peer.failures >= FAILURES}
+        """Return the members that have a Raft link to this node, but to which this node cannot forward proposals.
 
-    def members_unable_to_reach(self, member: str) -> list[str]:
+        Each member comes with the reason.
+        """
+        return {
+            name: peer.failure for name, peer in self._statuses.items() if peer.failures >= UNREACHABLE_AFTER_FAILURES
+        }
+
+    def list_members_unable_to_reach(self, member: str) -> list[str]:
         """Return the members that recently could not reach ``member``, which may be this node."""
-        oldest = self._clock.monotonic() - FRESH_SECONDS
+        oldest = self._clock.monotonic() - PEER_REPORT_VALID_SECONDS
         reports = {name: peer.unreachable for name, peer in self._statuses.items() if peer.reported_at >= oldest}
         reports[self._me] = self.unreachable
         return sorted(name for name, unreachable in reports.items() if member in unreachable)
 
     def find_better_leaders(self) -> list[str]:
-        """Return the reachable members to which more members can forward than to this node, the best first.
+        """Return the reachable members that would be better leaders, because more members can forward proposals to them
+        than to this node. The best comes first.
 
-        Each handover to one of them leaves fewer members cut off, so leadership cannot go round in circles.
+        Each transfer of leadership to such a member leaves fewer members cut off, so leadership cannot go round in
+        circles.
         """
         reached = (name for name, peer in self._statuses.items() if peer.has_answered and not peer.failures)
-        cut_off = {name: len(self.members_unable_to_reach(name)) for name in reached}
-        own = len(self.members_unable_to_reach(self._me))
+        cut_off = {name: len(self.list_members_unable_to_reach(name)) for name in reached}
+        own = len(self.list_members_unable_to_reach(self._me))
         return sorted((name for name in cut_off if cut_off[name] < own), key=cut_off.__getitem__)
 
     def describe_problem(self, leader: str | None) -> str | None:
         """Describe what is wrong with forwarding between this node and its peers, or return None.
 
-        A leader that cannot be reached is left out, because that is reported as a reason for not being ready.
+        An unreachable ``leader`` is left out, because it is reported separately as a reason why the node is not ready.
         """
         problems = [f"cannot reach {name}: {why}" for name, why in self.unreachable.items() if name != leader]
-        if others := self.members_unable_to_reach(self._me):
+        if others := self.list_members_unable_to_reach(self._me):
             problems.append(f"{' and '.join(others)} cannot reach it; check its address in their [members]")
         return "; ".join(problems) or None
 
     # --- settings -----------------------------------------------------------------------------------------------------
 
-    def compare_settings(self) -> dict[str, list[str]]:
-        """Return every shared setting, with the members that have another value for it than this node."""
+    def map_settings_to_differing_members(self) -> dict[str, list[str]]:
+        """Return, for every setting that all nodes must share, the members whose value differs from this node's value.
+
+        The list is empty if no member differs.
+        """
         statuses = self._statuses.items()
         return {each: [name for name, peer in statuses if each in peer.differing] for each in self._digests.names}
 
     def differing_settings(self) -> Mapping[str, list[str]]:
         """Return the shared settings for which some members have another value, each with those members."""
-        return {setting: others for setting, others in self.compare_settings().items() if others}
+        return {setting: others for setting, others in self.map_settings_to_differing_members().items() if others}

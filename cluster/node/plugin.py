@@ -1,4 +1,4 @@
-"""The interface through which a node uses a plugin. cluster/cli/plugins.py lists the plugins."""
+"""Defines the interface through which a node uses a plugin. cluster/cli/plugins.py lists the plugins."""
 
 from __future__ import annotations
 
@@ -6,26 +6,28 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Protocol
 
 from cluster.network.peer_calls import PeerCall
-from cluster.proposals.chart_support import Objection
+from cluster.proposals.chart_support import LeaderObjection
 from cluster.providers.provider import Provider
 from swoosh.entry import Item
 
 
-class Plugin(Protocol):
-    """An optional extension of a node, which can add providers, routes, calls between members and background work."""
+class NodePlugin(Protocol):
+    """Extends a node with optional providers, routes, calls between members and background work."""
 
     @property
     def providers(self) -> Sequence[Provider]:
-        """The providers to run while this node leads."""
+        """Return the providers that the plugin runs while this node is the leader."""
         ...
 
-    def find_objection(self, item: Item) -> Objection | None:
+    def find_objection(self, item: Item) -> LeaderObjection | None:
         """Return why the leader must not append this item to the log now, or None if it may."""
         ...
 
     @property
     def peer_calls(self) -> Sequence[tuple[PeerCall[Any, Any], Callable[..., Awaitable[object]]]]:
-        """The plugin's calls between members, each with its handler, like `CALLS` in cluster/http/peer_app.py."""
+        """Return the plugin's calls between members, each with its handler, like `PEER_CALL_HANDLERS` in
+        cluster/http/peer_app.py.
+        """
         ...
 
     async def run(self) -> None:

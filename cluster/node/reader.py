@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from cluster.integrity.checkpoints import Checkpointer
-from cluster.node.wait_limit import TooManyWaiting, WaitLimit
+from cluster.node.wait_limit import TooManyWaitingCallers, WaitLimit
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
 from swoosh.outcome import Code, Unavailable, build_not_admitted
 
 READS_WAITING_MAX = 512
 INDEX_WAITERS_MAX = 128
-"""This is lower than the limit for reads, because an index may never come, and such callers wait until their
-deadline."""
+"""At most this many readers may wait for a `min_index` at once.
+
+The limit is lower than `READS_WAITING_MAX`, because the requested index may never be reached, and such readers then
+wait until their deadline.
+"""
 
 
 class ReadBarrier:
@@ -26,8 +29,8 @@ class ReadBarrier:
         """Wait until this node's state is recent enough for a read. Return None once it is, or else a refusal.
 
         A ``linearizable`` read waits until this node has applied everything that was committed before the call. A
-        ``local`` read does not wait. With ``min_index``, either also waits for that index, and is refused as stale if
-        the index is not reached in time. The number of callers that may wait is limited for each kind.
+        ``local`` read does not wait. With ``min_index``, both kinds of read also wait until that log index is applied,
+        and are refused as stale if it is not applied in time. The number of callers that may wait at once is limited.
         """
         halted = self._checkpoints.halted
         if consistency == "linearizable" and halted is not None:
@@ -41,7 +44,7 @@ class ReadBarrier:
                 code = Code.STALE_READ
                 with self._index_waits.slot():
                     await self._raft.reads.wait_applied(min_index, deadline)
-        except TooManyWaiting as error:
+        except TooManyWaitingCallers as error:
             return build_not_admitted(Code.OVERLOADED, str(error))
         except NotLeader as error:
             if self._raft.reads is not reads and self._raft.is_voter:  # the members have changed: ask the new ones

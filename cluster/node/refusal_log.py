@@ -12,28 +12,27 @@ from cluster.runtime.clock import Clock
 from swoosh.entry import Item, list_item_signers
 from swoosh.outcome import Answer, Refused
 
-BUFFERED_MAX = 1_000
+BUFFERED_REFUSALS_MAX = 1_000
 
 
 class RefusalLog:
-    """Writes the refusals that this node has sent to its store, and buffers them while the disk is stalled.
+    """Stores the refusals that this node has sent to callers, and buffers them in memory while the disk is stalled.
 
-    Args:
-        store: stores a refusal, the time in microseconds, and the signer.
-        may_write: returns whether the store may be written now.
+    ``store`` writes a refusal with its time in microseconds and its signer. ``may_write`` returns whether the store may
+    be written now.
     """
 
     def __init__(self, store: Callable[[Refused, int, str], None], clock: Clock, may_write: Callable[[], bool]) -> None:
         self._store, self._clock, self._may_write = store, clock, may_write
-        self._buffer: deque[tuple[Refused, int, str]] = deque(maxlen=BUFFERED_MAX)
+        self._buffer: deque[tuple[Refused, int, str]] = deque(maxlen=BUFFERED_REFUSALS_MAX)
 
     def add(self, refused: Refused, signer: str) -> None:
-        """Record a refusal and who signed the proposal."""
+        """Record the refusal of a proposal that ``signer`` has signed."""
         self._buffer.append((refused, self._clock.wall_us(), signer))
         self.flush()
 
-    def add_all(self, items: Sequence[Item], answers: Sequence[Answer]) -> None:
-        """Record the refusals among the answers to these items."""
+    def record_refusals(self, items: Sequence[Item], answers: Sequence[Answer]) -> None:
+        """Record each refusal among ``answers``, which are the outcomes of ``items``."""
         if not any(isinstance(answer, Refused) for answer in answers):
             return
         signers = (signer for item in items for signer in list_item_signers(item))

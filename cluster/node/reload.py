@@ -1,4 +1,4 @@
-"""Reloads the configuration while a node runs: the keys that config/file.py marks as `Live`."""
+"""Reloads the configuration keys that config/file.py marks as `Live` while a node runs."""
 
 from __future__ import annotations
 
@@ -18,11 +18,10 @@ _log = structlog.get_logger(__name__)
 def watch_config(
     path: Path, current_config: Callable[[], NodeConfig], reconfigure: Callable[[NodeConfig], bool], clock: Clock
 ) -> FileWatch:
-    """Create a watch that reloads the configuration when its file, or a file that it names, changes.
+    """Create a watch that reloads the configuration when the file at ``path``, or a file that it names, changes.
 
-    Args:
-        current_config: returns the configuration that the node runs with.
-        reconfigure: applies a reloaded configuration (`Node.reconfigure`), and returns whether it differs.
+    ``current_config`` returns the configuration that the node runs with. ``reconfigure`` applies a reloaded
+    configuration (`Node.reconfigure`), and returns whether it differs from the previous configuration.
     """
 
     def reload() -> None:

@@ -1,10 +1,11 @@
 """Lists the settings that must be equal on all nodes, and computes keyed digests of them.
 
-A load balancer sends a caller to any node, so a token that one node has kept works for some of the requests. Nodes
-compare digests to notice that (peer_checks.py). The digests cover secrets, so they go only to other members, under a
-random key, and are never logged or shown. People see only the names of the settings that differ.
+A load balancer sends a caller to any node, so a withdrawn token that one node still accepts works for some of the
+requests. Nodes compare digests to notice such differences (peer_checks.py). The digests cover secrets, so they go only
+to other members, under a random key, and are never logged or shown. People see only the names of the settings that
+differ.
 
-What counts is a setting's meaning: not the name of its file, the order of its lines, or its comments.
+Only a setting's meaning is compared, and not the name of its file, the order of its lines, or its comments.
 """
 
 from __future__ import annotations
@@ -20,13 +21,14 @@ from cluster.providers.system import SystemSettings
 from cluster.runtime.randomness import Entropy
 from swoosh.hashing import digest_bytes
 
-KEY_BYTES = 32
+DIGEST_KEY_BYTES = 32
 
 
-def shared_settings(config: NodeConfig) -> dict[str, Any]:
+def collect_shared_settings(config: NodeConfig) -> dict[str, Any]:
     """Return the settings that must be equal on all nodes, by their names in `swoosh.toml`.
 
-    Different releases compare the names that both know, so a value must keep its form as long as it keeps its name.
+    Nodes with different releases compare the settings whose names both know. So a setting's value must keep its format
+    for as long as the setting keeps its name.
     """
     file, whoosh, issues = config.file, config.whoosh, config.issues
     access = whoosh.access
@@ -57,16 +59,21 @@ def shared_settings(config: NodeConfig) -> dict[str, Any]:
 
 
 def list_joining_settings(config: NodeConfig) -> dict[str, Any]:
-    """Return the settings in which a new node must equal the members: the shared ones, and how callers may connect."""
+    """Return the settings in which a joining node must equal the members.
+
+    These are the settings that all nodes share, and those that say how callers may connect.
+    """
     http = config.file.http
     own = {"http.tls_certificate": bool(http.tls_certificate), "http.plain_http": http.plain_http}
-    return shared_settings(config) | own | {"http.hosts": bool(config.hosts)}
+    return collect_shared_settings(config) | own | {"http.hosts": bool(config.hosts)}
 
 
 class SettingDigests:
     """Computes keyed digests of one configuration's shared settings, and compares them with those of other nodes."""
 
-    def __init__(self, config: NodeConfig, select: Callable[[NodeConfig], dict[str, Any]] = shared_settings) -> None:
+    def __init__(
+        self, config: NodeConfig, select: Callable[[NodeConfig], dict[str, Any]] = collect_shared_settings
+    ) -> None:
         values = select(config).items()
         self._hashes = {
             name: digest_bytes(msgspec.json.encode((name, value), order="sorted")) for name, value in values
@@ -74,15 +81,17 @@ class SettingDigests:
 
     @property
     def names(self) -> list[str]:
-        """The names of the settings that are compared."""
+        """Return the names of the settings that are compared between nodes."""
         return list(self._hashes)
 
     def compute_digests(self, key: bytes) -> dict[str, bytes]:
-        """Return the HMAC of each setting under this key."""
+        """Return the HMAC of each setting's value under ``key``, by the setting's name."""
         return {name: hmac.digest(key, hashed, "sha256") for name, hashed in self._hashes.items()}
 
     def find_differences(self, key: bytes, theirs: Mapping[str, bytes]) -> tuple[str, ...]:
-        """Return the names of the settings for which another node's digests, made with this key, differ from ours."""
+        """Return the names of the settings for which another node's digests ``theirs``, which were made with
+        ``key``, differ from this node's digests.
+        """
         return tuple(
             name
             for name, own in self.compute_digests(key).items()
@@ -90,34 +99,38 @@ class SettingDigests:
         )
 
 
-class MemberSettings(msgspec.Struct, frozen=True):
-    """What a member tells the new nodes about its settings: their keyed digests, and the names of its secrets."""
+class MemberSettingDigests(msgspec.Struct, frozen=True):
+    """Holds the description of its settings that a member sends to joining nodes: the keyed digests of the
+    settings, and the names of the settings that hold secrets.
+    """
 
     key: bytes
     digests: dict[str, bytes]
     secrets: tuple[str, ...]
 
 
-class JoiningSettings:
-    """Lets a node that is being added compare its settings with those of the members, which it has no link to yet."""
+class JoiningSettingsComparer:
+    """Lets a joining node compare its settings with the members' settings, before it has a Raft link to the members."""
 
     def __init__(self, config: NodeConfig, entropy: Entropy) -> None:
         self._entropy = entropy
         self.set_config(config)
 
     def set_config(self, config: NodeConfig) -> None:
-        """Use this configuration from now on."""
+        """Use the settings of ``config`` for all comparisons from now on."""
         self._digests, self._secrets = SettingDigests(config, list_joining_settings), tuple(sorted(config.secret_keys))
-        self._own: MemberSettings | None = None
+        self._own: MemberSettingDigests | None = None
 
-    def build_manifest(self) -> MemberSettings:
-        """Return this node's settings for a greeting."""
+    def build_manifest(self) -> MemberSettingDigests:
+        """Return the keyed digests of this node's settings and the names of its secrets, for a greeting to a
+        joining node.
+        """
         if self._own is None:
-            key = self._entropy.token(KEY_BYTES)
-            self._own = MemberSettings(key, self._digests.compute_digests(key), self._secrets)
+            key = self._entropy.token(DIGEST_KEY_BYTES)
+            self._own = MemberSettingDigests(key, self._digests.compute_digests(key), self._secrets)
         return self._own
 
-    def find_differences(self, members: Iterable[MemberSettings]) -> tuple[str, ...]:
+    def find_differences(self, members: Iterable[MemberSettingDigests]) -> tuple[str, ...]:
         """Return the names of the settings in which this node differs from any of these members."""
         return tuple(
             sorted({name for each in members for name in self._digests.find_differences(each.key, each.digests)})

@@ -1,4 +1,4 @@
-"""Checks that the cluster accepts what a node's key signs."""
+"""Checks that the cluster accepts signatures made with a node's signing key."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from swoosh.catalog import SharedRegistry
 from swoosh.principal import NODE_ROLES
 
 
-def find_key_problem(principal: str, registry: SharedRegistry, config: NodeConfig) -> str | None:
-    """Return why the cluster would refuse what this node signs as ``principal``, and how to fix that, or None."""
+def find_signing_key_problem(principal: str, registry: SharedRegistry, config: NodeConfig) -> str | None:
+    """Return why the cluster would refuse this node's signatures as ``principal``, with advice on how to fix the
+    problem. Return None if the cluster accepts them.
+    """
     identity = registry.cluster.identities.entries.get(principal)
     if identity is not None and not identity.revoked and "node" in identity.roles:
         return None

@@ -13,10 +13,10 @@ from itertools import islice
 
 from cluster.integrity.checkpoints import Checkpointer
 from cluster.node.forwarder import Forwarder
-from cluster.node.health import Health
+from cluster.node.health import NodeHealthTracker
 from cluster.node.reader import ReadBarrier
 from cluster.node.refusal_log import RefusalLog
-from cluster.proposals.admission import Admission
+from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.proposals.queue import ProposalQueue
 from cluster.proposals.turns import TurnScheduler
@@ -30,16 +30,16 @@ from swoosh.outcome import Answer, Code, Refused, Unavailable, adjust_answers_fo
 from swoosh.quorum import SubmittedVote
 
 LEADER_POLL_SECONDS = 0.1
-_LEADER_LOST = (Code.NO_LEADER, Code.OUTCOME_UNKNOWN, Code.DISK_SLOW, Code.DISK_LOW)
-"""After these answers another member probably leads soon, so the items are worth sending again."""
+_LEADER_LOST_CODES = (Code.NO_LEADER, Code.OUTCOME_UNKNOWN, Code.DISK_SLOW, Code.DISK_LOW)
+"""After an answer with one of these codes, another member will probably become the leader soon, so the items are
+worth submitting again.
+"""
 
 
 class Submitter:
     """Passes proposals and votes to the leader, which may be this node, and retries them after a change of leader.
 
-    Args:
-        chart: returns the active statechart.
-        forward_wait: how many seconds items are held while there is no leader.
+    ``chart`` returns the active statechart. Items wait for up to ``forward_wait`` seconds while there is no leader.
     """
 
     def __init__(
@@ -49,11 +49,11 @@ class Submitter:
         proposals: ProposalQueue,
         turns: TurnScheduler,
         forwarder: Forwarder,
-        admission: Admission,
+        admission: AdmissionChecker,
         votes: VoteCollector,
         refusals: RefusalLog,
         reader: ReadBarrier,
-        health: Health,
+        health: NodeHealthTracker,
         checkpoints: Checkpointer,
         disk: DiskMonitor,
         chart: Callable[[], Chart],
@@ -70,14 +70,19 @@ class Submitter:
     # --- proposals ----------------------------------------------------------------------------------------------------
 
     def check_overload(self, caller: str) -> Unavailable | None:
-        """Return a refusal if too many proposals wait to take another one from this caller, and otherwise None."""
+        """Return a refusal if so many proposals are waiting that another proposal from ``caller`` cannot be accepted.
+
+        Otherwise, return None.
+        """
         leader = self._raft.leader
         if self._raft.role is Role.LEADER:
             return self._proposals.check_overload(caller)
         return None if leader in (None, self._raft.me) else self._forwarder.check_overload(leader, caller)
 
     def set_unread_requests(self, requests: int) -> None:
-        """Report how many write requests have arrived and are still unread, so that they can share a log entry."""
+        """Tell the proposal queue how many write ``requests`` have arrived and are still unread, so that it can
+        wait for them and put them into the same log entry.
+        """
         self._proposals.set_unread_requests(requests)
 
     async def submit(
@@ -88,12 +93,13 @@ class Submitter:
         dry_run: bool = False,
         in_turn: bool = False,
     ) -> list[Answer]:
-        """Submit items from any node, and return one answer per proposal or fact, with batches flattened.
+        """Submit ``items`` to the leader from any node, and return one answer per proposal or fact, with batches
+        flattened.
 
-        ``deadline`` is in monotonic seconds. Without a leader the items are held up to ``forward_wait``, so that a
-        client behind a load balancer sees a slow answer rather than an error. If a leader fails before it answers, they
-        are sent to the next one; their idempotency keys keep them from being applied twice. ``in_turn`` is for single
-        proposals; see proposals/turns.py.
+        ``deadline`` is in monotonic seconds. Without a leader, the items wait for up to ``forward_wait``, so that a
+        client behind a load balancer sees a slow answer rather than an error. If a leader fails before it answers, the
+        items are sent to the next leader, and their idempotency keys keep them from being applied twice. ``in_turn``
+        lets a single proposal wait for its turn among competing callers (proposals/turns.py).
         """
         held_until = min(deadline, self._clock.monotonic() + self._forward_wait)
         is_outcome_unknown = False
@@ -101,7 +107,7 @@ class Submitter:
             answers = await self._submit_once(items, deadline, dry_run, in_turn)
             if is_outcome_unknown:
                 answers = adjust_answers_for_retry(answers)
-            undecided = all(isinstance(answer, Unavailable) and answer.code in _LEADER_LOST for answer in answers)
+            undecided = all(isinstance(answer, Unavailable) and answer.code in _LEADER_LOST_CODES for answer in answers)
             is_outcome_unknown = is_outcome_unknown or any(
                 isinstance(answer, Unavailable) and answer.admitted for answer in answers
             )
@@ -109,7 +115,7 @@ class Submitter:
                 undecided = False
             if not undecided or self._clock.monotonic() >= held_until or not self._may_wait_for_leader:
                 if not dry_run:
-                    self._refusals.add_all(items, answers)
+                    self._refusals.record_refusals(items, answers)
                 return answers
             await self.wait_for_leader_change(held_until)
 
@@ -146,13 +152,15 @@ class Submitter:
     async def submit_forwarded(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
     ) -> list[Answer]:
-        """Check again and submit the items that another member has forwarded.
+        """Check the ``items`` that another member has forwarded once more, and submit those that pass.
 
-        Items that fail the check are "not admitted", and never refused for good: a new leader may not have applied
-        everything that the other member has.
+        Return their answers.
+
+        An item that fails the check is answered as "not admitted", and is never refused for good, because a new leader
+        may not yet have applied all entries that the other member has applied.
         """
         try:
-            errors = [self._admission.recheck(item) for item in items]
+            errors = [self._admission.recheck_forwarded_item(item) for item in items]
         except Malformed as error:
             errors = [error.reason] * len(items)
         confirmed = [item for item, failure in zip(items, errors, strict=True) if failure is None]
@@ -180,7 +188,8 @@ class Submitter:
     async def tally_votes_as_leader(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Add ``vote`` if given, and return the votes on a project's council. This node must be the leader.
 
-        A refusal that depends on the state is final, so it is given only once everything committed is applied.
+        A refusal that depends on the state is final, so it is returned only after this node has applied every committed
+        entry.
         """
         if self._raft.role is not Role.LEADER or self._health.stopping:
             return build_not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
@@ -192,8 +201,11 @@ class Submitter:
     # --- changes of leader --------------------------------------------------------------------------------------------
 
     def on_role(self, role: Role, leader: str | None) -> None:
-        """React to a new role, term or leader: answer what was queued here, and resend the items that wait for a
-        leader."""
+        """React to a change of this node's role, its term or the leader.
+
+        If this node is not the leader, refuse the items in its queue. Wake the requests that wait for a leader, so that
+        they are sent again.
+        """
         self._turns.release_all()
         if role is not Role.LEADER:
             self._proposals.refuse_queued(f"{self._raft.me} does not lead")
@@ -202,7 +214,9 @@ class Submitter:
         self._wake_waiting_requests()
 
     def stop_waiting_for_leader(self) -> None:
-        """Answer all requests that wait for a leader, because this node will not learn of one any more."""
+        """Answer all requests that wait for a leader, and let no further request wait, because this node will never
+        learn of another leader.
+        """
         self._may_wait_for_leader = False
         self._wake_waiting_requests()
 

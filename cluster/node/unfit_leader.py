@@ -1,10 +1,11 @@
 """Decides when a leader that cannot serve the cluster should transfer leadership, and to whom.
 
-The leader's disk may be full or slow, or it may be unable to get a license. It does not know which member is better
-off, so it always picks the next one; each gets its turn. If no member finds a license, the turns become longer.
+The leader's disk may be full or slow, or the leader may be unable to get a license. In these cases it does not know
+which member would do better, so it picks the next member by name, and each member gets its turn. If no member gets a
+license, the turns become longer.
 
-Or other members may be unable to forward to it. Then it knows who is better off (peer_checks.py), and stays if
-nobody is.
+Other members may also be unable to forward proposals to the leader. In that case the leader knows which member is
+easier to reach (peer_checks.py), and keeps leading if no member is.
 """
 
 from __future__ import annotations
@@ -14,16 +15,19 @@ from collections.abc import Callable, Sequence
 import structlog
 
 from cluster.network.license_gate import LicenseGate
-from cluster.node.peer_checks import PeerChecks
+from cluster.node.peer_checks import PeerChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.providers.provider import Provider
 from cluster.runtime.clock import Clock
 
-FULL_SECONDS = 10.0
-"""How long a leader whose disk is nearly full leads before it tries again to hand over."""
-SLOW_SECONDS = 300.0
-"""How long a leader with a slow disk leads before it tries again to hand over. This is longer because such a leader
-still serves, and if all disks are slow, a change of leader only costs time."""
+FULL_DISK_RETRY_SECONDS = 10.0
+"""A leader whose disk is nearly full waits this many seconds between attempts to transfer leadership."""
+SLOW_DISK_RETRY_SECONDS = 300.0
+"""A leader with a slow disk waits this many seconds between attempts to transfer leadership.
+
+The wait is longer than for a full disk, because such a leader still serves, and if all disks are slow, a change of
+leader only costs time.
+"""
 UNLICENSED_SECONDS, UNLICENSED_SECONDS_MAX = 20.0, 600.0
 """How long a leader may look for a license before it hands over: at first, and in the end."""
 UNREACHED_SECONDS, UNREACHED_SECONDS_MAX = 5.0, 600.0
@@ -34,7 +38,7 @@ LICENSE_PROVIDERS = ("license", "kaching")
 _log = structlog.get_logger(__name__)
 
 
-class LeaderFitness:
+class LeaderFitnessMonitor:
     """Decides whether this node should transfer leadership because of its disk, its license or its connections.
 
     Call `on_elected` when the node becomes the leader, and `choose_successor` regularly on every member.
@@ -46,7 +50,7 @@ class LeaderFitness:
         disk: DiskMonitor,
         license: LicenseGate,
         providers: Callable[[], Sequence[Provider]],
-        checks: PeerChecks,
+        checks: PeerChecker,
         clock: Clock,
     ) -> None:
         self._me, self._disk, self._license, self._providers, self._clock = me, disk, license, providers, clock
@@ -68,8 +72,8 @@ class LeaderFitness:
         if not is_leader:
             return None
         now = self._clock.monotonic()
-        is_low = self._disk.is_low and now >= self._handed_at + FULL_SECONDS
-        is_slow = self._disk.is_stalled and now >= self._handed_at + SLOW_SECONDS
+        is_low = self._disk.is_low and now >= self._handed_at + FULL_DISK_RETRY_SECONDS
+        is_slow = self._disk.is_stalled and now >= self._handed_at + SLOW_DISK_RETRY_SECONDS
         is_unlicensed = now >= self._led_since + self._license_timeout and self._is_license_source_failing()
         if not (is_low or is_slow or is_unlicensed):
             return self._choose_more_reachable_member(candidates)
@@ -87,7 +91,10 @@ class LeaderFitness:
         return successor
 
     def _choose_more_reachable_member(self, candidates: Callable[[], Sequence[str]]) -> str | None:
-        """Return a member to which more members can forward than to this node, or None if no transfer is due."""
+        """Return a member among ``candidates`` to which more members can forward proposals than to this node.
+
+        Return None if there is no such member, or if the last transfer of leadership was too recent.
+        """
         now = self._clock.monotonic()
         if now < self._unreached_at + self._unreached_pause:
             return None
@@ -97,11 +104,13 @@ class LeaderFitness:
             longer = min(2 * self._unreached_pause, UNREACHED_SECONDS_MAX)
             self._unreached_at, self._unreached_pause = now, longer if is_repeated else UNREACHED_SECONDS
             _log.warning(
-                "unreachable, handing over", to=successor, cut_off=self._checks.members_unable_to_reach(self._me)
+                "unreachable, handing over", to=successor, cut_off=self._checks.list_members_unable_to_reach(self._me)
             )
         return successor
 
     def _is_license_source_failing(self) -> bool:
-        """Return whether no license is active and this node cannot get one from its license file or the authority."""
+        """Return whether the cluster has no active license, and this node cannot get a license from its license
+        file or the license authority.
+        """
         is_failing = any(each.name in LICENSE_PROVIDERS and each.problem is not None for each in self._providers())
         return is_failing and not self._license.is_active()

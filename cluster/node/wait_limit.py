@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 
-class TooManyWaiting(Exception):
-    """Raised when the limit of waiting callers is reached. Nothing was started for the caller."""
+class TooManyWaitingCallers(Exception):
+    """Signals that the limit of waiting callers is reached. Nothing was started for the refused caller."""
 
 
 class WaitLimit:
@@ -25,13 +25,12 @@ class WaitLimit:
 
     @contextmanager
     def slot(self) -> Iterator[None]:
-        """Count the caller as waiting while the block runs.
+        """Count the caller as waiting while the ``with`` block runs.
 
-        Raises:
-            TooManyWaiting: the limit is reached.
+        Raise ``TooManyWaitingCallers`` if the limit of waiting callers is already reached.
         """
         if self._waiting >= self._limit:
-            raise TooManyWaiting(f"{self._limit} {self._label} wait on this node already")
+            raise TooManyWaitingCallers(f"{self._limit} {self._label} wait on this node already")
         self._waiting += 1
         try:
             yield

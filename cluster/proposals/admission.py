@@ -1,8 +1,9 @@
 """Checks each request once, on the node that receives it, before anything enters the log.
 
-The checks cover form, signatures and plainly missing rights (Brief §9). Builds could disagree on some verdicts, above
-all on Ed25519 signatures. So one pinned verifier decides them here, and the verdicts travel with the item: no replica
-decides them again. This module knows nothing of HTTP and changes no state.
+The checks cover the request's form, its signatures and plainly missing rights (Brief §9). Different builds could
+disagree on some results, above all on Ed25519 signatures. So one pinned verifier decides them here, and the results are
+stored with the item in the log, so that no replica decides them again. This module knows nothing of HTTP and changes no
+state.
 """
 
 from __future__ import annotations
@@ -33,18 +34,18 @@ from swoosh.proposal import (
 )
 from swoosh.quorum import extract_votes
 
-UNSIGNED = "every proposal is signed with Ed25519"
-UNSIGNED_FACT = "a fact is signed by its provider"
+UNSIGNED_PROPOSAL_REASON = "every proposal is signed with Ed25519"
+UNSIGNED_FACT_REASON = "a fact is signed by its provider"
 _SENSITIVE_REGIONS = ("policy", "council")
 
 
-class Admission:
+class AdmissionChecker:
     """Checks the form, signatures and rights of proposals and facts, and turns them into items for the log.
 
-    Args:
-        machine: has the identities as this node has applied them, and the chart in force, which says who may sign what.
-        insecure: whether the cluster was made with ``--insecure-signers``.
-        earlier: the ids of the clusters from which this one was restored. A caller that still signs for one is told so.
+    ``machine`` provides the registered identities, and the active statechart, which says who may sign which transition.
+    ``insecure`` says whether the cluster was created with ``--insecure-signers``. ``earlier`` lists the ids of the
+    clusters from which this cluster was restored, so that a caller that still signs for such an id gets a specific
+    error.
     """
 
     def __init__(self, machine: Machine, *, insecure: bool, earlier: Sequence[str] = ()) -> None:
@@ -56,17 +57,17 @@ class Admission:
     def check_proposal(self, document: Any, *, signed_here: bool = False) -> ProposalItem | Refused:
         """Check one proposal, as parsed by ``canonical.parse``. Return its item for the log, or a refusal.
 
-        A signature from a header must already be in the field ``signature``. With ``signed_here``, this node has just
-        signed the proposal, so the signature is not verified. The key's rights still are.
+        A signature from a header must already be in the field ``signature``. ``signed_here`` says that this node has
+        just signed the proposal. The signature is then not verified, but the key's rights are still checked.
         """
         try:
             sent, proposal, form = self._parse_proposal(document)
         except Malformed as error:
             if not self._insecure and _lacks_signature(document, "signer"):
-                return Refused(Code.UNSIGNED, (UNSIGNED, error.reason))
-            return _refuse(error.code, error.reason)
+                return Refused(Code.UNSIGNED, (UNSIGNED_PROPOSAL_REASON, error.reason))
+            return _build_refusal(error.code, error.reason)
         if form.head == PREVIOUS_STATE_REF:
-            return _refuse(Code.MALFORMED, "current_state_hash @prev is for batches under one signature", form)
+            return _build_refusal(Code.MALFORMED, "current_state_hash @prev is for batches under one signature", form)
         refused = self._check_signer(proposal, form)
         if refused is not None:
             return refused
@@ -75,7 +76,7 @@ class Admission:
             covered = partial(signing.proposal_preimage, document)
             signature_error = self._find_signature_error(form.signer, covered, proposal.signature or "", "this object")
             if signature_error is not None:
-                return _refuse(Code.BAD_SIGNATURE, signature_error, form)
+                return _build_refusal(Code.BAD_SIGNATURE, signature_error, form)
         return self._check_rights(form, trusted) or self._build_item(sent, form, trusted)
 
     def check_batch(self, document: Any) -> SignedBatchItem | Refused:
@@ -84,20 +85,24 @@ class Admission:
         The document has the form ``{"proposals": […], "signer", "signature"}``.
         """
         if not isinstance(document, dict) or set(document) != {"proposals", "signer", "signature"}:
-            return _refuse(Code.MALFORMED, "a signed batch is {proposals, signer, signature}")
+            return _build_refusal(Code.MALFORMED, "a signed batch is {proposals, signer, signature}")
         proposals, signer, signature = document["proposals"], document["signer"], document["signature"]
         if not isinstance(proposals, list) or not isinstance(signer, str) or not isinstance(signature, str):
-            return _refuse(Code.MALFORMED, "a signed batch is {proposals: [object], signer: text, signature: text}")
+            return _build_refusal(
+                Code.MALFORMED, "a signed batch is {proposals: [object], signer: text, signature: text}"
+            )
         if not 1 <= len(proposals) <= limits.ENTRY_PROPOSALS_MAX:
-            return _refuse(Code.TOO_LARGE, f"a batch holds 1 to {limits.ENTRY_PROPOSALS_MAX} proposals")
+            return _build_refusal(Code.TOO_LARGE, f"a batch holds 1 to {limits.ENTRY_PROPOSALS_MAX} proposals")
         name = principal.normalise(signer)
         signature_error = self._find_signature_error(
             name, partial(signing.build_batch_preimage, proposals), signature, "these proposals"
         )
         if signature_error is not None:
-            return _refuse(Code.BAD_SIGNATURE, signature_error)
+            return _build_refusal(Code.BAD_SIGNATURE, signature_error)
         items: list[ProposalItem] = []
-        too_large = _refuse(Code.TOO_LARGE, f"a batch under one signature holds at most {limits.ENTRY_BYTES_MAX} bytes")
+        too_large = _build_refusal(
+            Code.TOO_LARGE, f"a batch under one signature holds at most {limits.ENTRY_BYTES_MAX} bytes"
+        )
         weight = 0
         for position, member in enumerate(proposals):
             item = self._check_batch_member(member, name)
@@ -109,11 +114,13 @@ class Admission:
                 return too_large
         return SignedBatchItem(name, signature, tuple(items))
 
-    def recheck(self, item: Item) -> str | None:
-        """Check again an item that another node has admitted. Return why this node disagrees, or None.
+    def recheck_forwarded_item(self, item: Item) -> str | None:
+        """Check again an item that another node has admitted.
 
-        The leader checks items about keys, policy, councils and the cluster itself, so that one bad node cannot make
-        itself an admin. All other items were verified on the node that received them.
+        Return why this node does not admit the item, or None if it does.
+
+        Only items about keys, policy, councils and the cluster itself are checked again, so that one bad node cannot
+        make itself an admin. For all other items, the leader relies on the node that received them.
         """
         match item:
             case ProposalItem(sent=sent) if self._is_security_sensitive(sent):
@@ -135,41 +142,41 @@ class Admission:
     def check_fact(self, document: Any) -> FactItem | Refused:
         """Check the form, signature and rights of a fact from a provider. Return its item for the log, or a refusal."""
         if not isinstance(document, dict):
-            return _refuse(Code.MALFORMED, "a fact is a JSON object")
+            return _build_refusal(Code.MALFORMED, "a fact is a JSON object")
         sent = encode_for_log(document)
         try:
             fact = facts.decode_fact(sent)
             facts.check_new_fact(fact, any_severity=supports_any_severity(self._machine.chart))
         except Malformed as error:
             if _lacks_signature(document, "provider"):
-                return Refused(Code.UNSIGNED, (UNSIGNED_FACT, error.reason))
-            return _refuse(error.code, error.reason)
+                return Refused(Code.UNSIGNED, (UNSIGNED_FACT_REASON, error.reason))
+            return _build_refusal(error.code, error.reason)
         provider = principal.normalise(fact.provider)
         if fact.signature is None:
-            return _refuse(Code.UNSIGNED, UNSIGNED_FACT)
+            return _build_refusal(Code.UNSIGNED, UNSIGNED_FACT_REASON)
         identity = self._machine.registry.identity(provider)
         if identity is None:
-            return _refuse(Code.UNKNOWN_SIGNER, f"{provider[:120]} is not registered, or revoked")
+            return _build_refusal(Code.UNKNOWN_SIGNER, f"{provider[:120]} is not registered, or revoked")
         signature_error = self._find_signature_error(
             provider, partial(signing.build_fact_preimage, document), fact.signature, "this fact"
         )
         if signature_error is not None:
-            return _refuse(Code.BAD_SIGNATURE, signature_error)
+            return _build_refusal(Code.BAD_SIGNATURE, signature_error)
         if not {f"provider:{fact.kind}", "provider:*"} & set(identity.roles):
-            return _refuse(
+            return _build_refusal(
                 Code.NOT_AUTHORISED, f"needs the role provider:{fact.kind}; held: {', '.join(identity.roles)}"
             )
         if fact.kind == "health" and identity.projects and fact.subject not in identity.projects:
             reason = f"{provider[:120]} speaks only for {', '.join(identity.projects)}, and not for {fact.subject[:80]}"
-            return _refuse(Code.NOT_AUTHORISED, reason)
+            return _build_refusal(Code.NOT_AUTHORISED, reason)
         return FactItem(sent)
 
     def _find_signature_error(
         self, signer: str, preimage_for: Callable[[str], bytes], signature: str, subject: str
     ) -> str | None:
-        """Return why a signature is not valid in this cluster, or None if it is.
+        """Return why ``signature`` is not valid in this cluster, or None if it is valid.
 
-        ``preimage_for`` returns the signed bytes for a cluster id, and ``subject`` names what was signed in the
+        ``preimage_for`` returns the signed bytes for a cluster id. ``subject`` names the signed object in the error
         message.
         """
         if _is_valid_signature(signer, preimage_for(self._cluster_id), signature):
@@ -201,9 +208,9 @@ class Admission:
             canonical.check(document, "proposal")
             sent, proposal, form = self._parse_proposal(document)
         except Malformed as error:
-            return _refuse(error.code, error.reason)
+            return _build_refusal(error.code, error.reason)
         if form.signer != signer or proposal.signature is not None:
-            return _refuse(Code.MALFORMED, "signer is the batch's signer, and signature is left out", form)
+            return _build_refusal(Code.MALFORMED, "signer is the batch's signer, and signature is left out", form)
         if self._machine.registry.identity(signer) is None:
             return _refuse_unknown_signer(form)
         return self._check_rights(form, False) or self._build_item(sent, form, False)
@@ -218,19 +225,19 @@ class Admission:
             return _refuse_unknown_signer(form) if registry.identity(form.signer) is None else None
         if self._insecure and form.signer not in registry.cluster.identities.entries:
             return None
-        return _refuse(Code.UNSIGNED, UNSIGNED, form)
+        return _build_refusal(Code.UNSIGNED, UNSIGNED_PROPOSAL_REASON, form)
 
     def _check_rights(self, form: NormalizedProposal, trusted: bool) -> Refused | None:
         transition = self._machine.chart.get_statechart(form.project).find_transition(form.transition)
         roles = ("proposer:*",) if trusted else self._get_signer_roles(form)
         if form.idem_key.startswith(RESERVED_KEYS) and "node" not in roles:
-            return _refuse(
+            return _build_refusal(
                 Code.IDEM_KEY_RESERVED, f"keys beginning {', '.join(RESERVED_KEYS)} belong to the nodes", form
             )
         if transition is None:
             return None  # the reducer refuses it, with HEAD
         lacking = explain_missing_permission(transition, roles, on_behalf=form.principal != form.signer)
-        return None if lacking is None else _refuse(Code.NOT_AUTHORISED, lacking, form, transition)
+        return None if lacking is None else _build_refusal(Code.NOT_AUTHORISED, lacking, form, transition)
 
     def _get_signer_roles(self, form: NormalizedProposal) -> tuple[str, ...]:
         identity = self._machine.registry.identity(form.signer)
@@ -254,18 +261,18 @@ def _is_valid_signature(signer: str, preimage: bytes, signature: str) -> bool:
 
 
 def _lacks_signature(document: Any, signer_field: str) -> bool:
-    """Return whether the document names a signer in the field ``signer_field`` but has no signature.
+    """Return whether ``document`` names a signer in the field ``signer_field`` but has no signature.
 
-    This is reported before any other error, because the others matter only to a caller that can sign.
+    A missing signature is reported before any other error, because other errors matter only to a caller that can sign.
     """
     return isinstance(document, dict) and signer_field in document and document.get("signature") is None
 
 
 def _refuse_unknown_signer(form: NormalizedProposal) -> Refused:
-    return _refuse(Code.UNKNOWN_SIGNER, f"{form.signer[:120]} is not registered, or revoked", form)
+    return _build_refusal(Code.UNKNOWN_SIGNER, f"{form.signer[:120]} is not registered, or revoked", form)
 
 
-def _refuse(
+def _build_refusal(
     code: Code, reason: str, form: NormalizedProposal | None = None, transition: Transition | None = None
 ) -> Refused:
     if form is None:

@@ -2,8 +2,8 @@
 
 Parsing and verifying a batch takes up to a fifth of a second, before the leader's queue can rank or refuse it. A node
 that began every batch as it arrived would leave no time for other requests or for consensus. So a batch counts against
-this limit from before it is parsed until it is decided, even if its caller has hung up. Batches over the limit wait
-unparsed, and callers take turns (ranks.py).
+the limit from before it is parsed until it is decided, even if its caller has disconnected. Batches over the limit wait
+unparsed, and their callers take turns (ranks.py).
 """
 
 from __future__ import annotations
@@ -20,12 +20,19 @@ from cluster.runtime.clock import Clock, wait_until_deadline
 from swoosh.outcome import Code, Unavailable, build_not_admitted
 
 RUNNING_BYTES_MAX = 128 << 10
-"""This is about 256 proposals, enough to fill the next log entry while one is committed. A larger batch runs alone."""
+"""A node works on at most this many bytes of batches at once, and a larger batch runs alone.
+
+The limit is about 256 proposals, which is enough to fill the next log entry while the previous entry is being
+committed.
+"""
 WAITING_MAX, WAITING_BYTES_MAX = 1_024, 64 << 20
 
 
 class _WaitingBatch(NamedTuple):
-    """A batch of proposals that waits to be parsed. ``verdict`` gets None when it may start, or else a refusal."""
+    """Describes a batch of proposals that waits to be parsed.
+
+    ``verdict`` resolves to None when the batch may start, or else to a refusal.
+    """
 
     rank: int
     arrival: int
@@ -47,33 +54,34 @@ class BatchLimit:
 
     @asynccontextmanager
     async def slot(self, caller: str, size: int, deadline: float) -> AsyncIterator[Unavailable | None]:
-        """Wait until a batch of ``size`` bytes may start, and count it while the block runs.
+        """Wait until a batch of ``size`` bytes may start, and count it against the limit while the ``with`` block runs.
 
-        The context's value is None, or a refusal if too much waits or ``deadline`` (monotonic seconds) passes first.
+        The context's value is None if the batch may start. It is a refusal if too many batches wait, or if ``deadline``
+        (monotonic seconds) passes first.
         """
         verdict: asyncio.Future[Unavailable | None] = asyncio.get_running_loop().create_future()
         batch = _WaitingBatch(self._ranks.join(caller), next(self._arrivals), caller, size, verdict)
         insort(self._waiting, batch)
         self._waiting_bytes += batch.size
-        self._start_next()
+        self._start_next_batch()
         while len(self._waiting) > WAITING_MAX or self._waiting_bytes > WAITING_BYTES_MAX:
             last = self._waiting[-1]  # it belongs to the caller that has sent the most
-            self._refuse(last, "too many batches wait on this node already")
+            self._refuse_batch(last, "too many batches wait on this node already")
         try:
             if not await wait_until_deadline(self._clock, deadline, verdict):
-                self._refuse(batch, "the deadline passed while this batch waited for earlier ones")
+                self._refuse_batch(batch, "the deadline passed while this batch waited for earlier ones")
             yield verdict.result()
         finally:
             if not verdict.done():
-                self._remove(batch)
+                self._remove_waiting_batch(batch)
             elif verdict.result() is None:
                 self._running_bytes -= batch.size
-            self._start_next()
+            self._start_next_batch()
 
-    def _start_next(self) -> None:
+    def _start_next_batch(self) -> None:
         """Start the first waiting batch if it fits into the limit.
 
-        At most one starts in each iteration of the event loop, so that other requests are read in between.
+        At most one batch starts in each iteration of the event loop, so that other requests are read in between.
         """
         if self._is_start_scheduled or not self._waiting:
             return
@@ -81,7 +89,7 @@ class BatchLimit:
         if self._running_bytes and self._running_bytes + first.size > RUNNING_BYTES_MAX:
             return
         self._ranks.on_served(first.rank)
-        self._remove(first)
+        self._remove_waiting_batch(first)
         self._running_bytes += first.size
         first.verdict.set_result(None)
         self._is_start_scheduled = True
@@ -89,15 +97,15 @@ class BatchLimit:
 
     def _on_next_iteration(self) -> None:
         self._is_start_scheduled = False
-        self._start_next()
+        self._start_next_batch()
 
-    def _refuse(self, batch: _WaitingBatch, reason: str) -> None:
-        self._remove(batch)
+    def _refuse_batch(self, batch: _WaitingBatch, reason: str) -> None:
+        self._remove_waiting_batch(batch)
         batch.verdict.set_result(
             build_not_admitted(Code.OVERLOADED, f"{reason}; send fewer or smaller batches at a time")
         )
 
-    def _remove(self, batch: _WaitingBatch) -> None:
+    def _remove_waiting_batch(self, batch: _WaitingBatch) -> None:
         del self._waiting[bisect_left(self._waiting, batch)]
         self._ranks.leave(batch.caller)
         self._waiting_bytes -= batch.size

@@ -1,12 +1,13 @@
-"""Checks that every member's build has the chart that the log puts into force.
+"""Checks that every member's build has the statechart that the log activates.
 
-Nodes that judge the same entry by different charts reach different states. Two rules prevent that. A node whose build
-lacks the chart in force stores entries and votes, but applies nothing (`Raft.suspend`). And a leader does not append a
-command that activates a chart which some member lacks. The command carries a list of the members that support the
-chart, and a guard checks that list; this module checks that the list is true, by what each member reported about its
-build when its link came up.
+Nodes that apply the same entry with different statecharts reach different states. Two rules prevent that. A node whose
+build lacks the active statechart stores entries and votes, but applies nothing (`Raft.suspend`). And a leader does not
+append a command that activates a statechart which some member lacks. The command carries a list of the members that
+support the statechart, and a guard checks that list. This module checks that the list is true, by what each member
+reported about its build when its Raft link came up.
 
-This module cannot detect a build that applies other rules under the same chart: new rules need a new chart.
+This module cannot detect a build that applies other rules under the same statechart, so new rules need a new
+statechart.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from cluster.raft.wire import NAME_MAX, Hello
+from cluster.raft.wire import NAME_CHARS_MAX, Hello
 from swoosh.chart import Chart, find_removed_phases
 from swoosh.entry import Item, ProposalItem, SignedBatchItem
 from swoosh.hashing import HASH_PREFIX
@@ -22,9 +23,9 @@ from swoosh.machine import Machine
 from swoosh.outcome import Accepted, Code, ItemOutcome, Refused
 from swoosh.proposal import CLUSTER, decode_proposal
 
-ACTIVATION = "CHART_ACTIVATED"
-GUARD = "chart_supported"
-_DIGITS = 12
+CHART_ACTIVATION_TRANSITION = "CHART_ACTIVATED"
+CHART_SUPPORTED_GUARD = "chart_supported"
+_SHORT_HASH_DIGITS = 12
 
 
 def describe_missing_chart(machine: Machine) -> str | None:
@@ -34,28 +35,34 @@ def describe_missing_chart(machine: Machine) -> str | None:
 
 
 def encode_supported_charts(chart: Chart) -> str:
-    """Encode a build's statecharts for its peers: the first digits of each hash, newest first, as many as fit.
+    """Encode the statecharts that a build supports for its peers, as the first digits of each hash.
 
-    The text goes into `Hello.reducer_version`. The first release fills that with "1", and refuses a hello with more
-    members than it knows.
+    The newest come first, and as many are listed as fit.
+
+    The text goes into the existing field `Hello.reducer_version`, which the first release fills with "1". A new field
+    is not possible, because that release refuses a `Hello` with fields that it does not know.
     """
-    return " ".join(_shorten_hash(each.hash) for each in chart.list_all_charts()[: NAME_MAX // (_DIGITS + 1)])
+    return " ".join(
+        _shorten_hash(each.hash) for each in chart.list_all_charts()[: NAME_CHARS_MAX // (_SHORT_HASH_DIGITS + 1)]
+    )
 
 
 def supports_chart(hello: Hello, chart_hash: str) -> bool:
-    """Return whether a member's build has this statechart.
+    """Return whether the build of the member that sent ``hello`` has the statechart with ``chart_hash``.
 
-    A node of the first release has only one, and names it in `chart_hash`.
+    A node of the first release has only one statechart, and names it in `Hello.chart_hash`.
     """
     return hello.chart_hash == chart_hash or _shorten_hash(chart_hash) in hello.reducer_version.split()
 
 
 def _shorten_hash(chart_hash: str) -> str:
-    return chart_hash.removeprefix(HASH_PREFIX)[:_DIGITS]
+    return chart_hash.removeprefix(HASH_PREFIX)[:_SHORT_HASH_DIGITS]
 
 
-class Objection(NamedTuple):
-    """The reason why the leader keeps an item out of the log, and the guard name under which it reports the refusal."""
+class LeaderObjection(NamedTuple):
+    """Holds the reason why the leader keeps an item out of the log, and the guard name under which the refusal is
+    reported.
+    """
 
     guard: str
     reason: str
@@ -63,30 +70,33 @@ class Objection(NamedTuple):
 
 def find_chart_objection(
     item: Item, machine: Machine, builds: Callable[[], Mapping[str, Hello | None]]
-) -> Objection | None:
+) -> LeaderObjection | None:
     """Return an objection if the item activates a statechart that some member lacks or that drops a phase, else None.
 
     ``builds`` returns what each member reported about its build, or None for a member that is out of reach.
     """
     for transition, inputs in extract_cluster_commands(item, machine.chart):
-        if transition != ACTIVATION:
+        if transition != CHART_ACTIVATION_TRANSITION:
             continue
         named = str(inputs.get("chart_hash"))
         without = sorted(node for node, hello in builds().items() if hello is None or not supports_chart(hello, named))
         if without:
-            return Objection(
-                GUARD, f"{', '.join(without)} did not report to support chart {named}; upgrade there first"
+            return LeaderObjection(
+                CHART_SUPPORTED_GUARD,
+                f"{', '.join(without)} did not report to support chart {named}; upgrade there first",
             )
         chart = machine.build.find_by_hash(named)
         lost = find_removed_phases(machine.chart, chart) if chart is not None else []
         if lost:
             reason = f"chart {named} lacks {', '.join(lost)}: a project in such a phase could never leave it"
-            return Objection(GUARD, reason)
+            return LeaderObjection(CHART_SUPPORTED_GUARD, reason)
     return None
 
 
-def apply_objection(judged: Sequence[ItemOutcome], objection: Objection) -> tuple[ItemOutcome, ...]:
-    """Return the outcomes with each new acceptance replaced by a refusal that gives the objection's reason."""
+def apply_objection(judged: Sequence[ItemOutcome], objection: LeaderObjection) -> tuple[ItemOutcome, ...]:
+    """Return the outcomes in ``judged``, with each acceptance that is not a duplicate replaced by a refusal that
+    gives the reason of the leader's ``objection``.
+    """
     return tuple(
         Refused(
             Code.GUARD_REJECTED,
@@ -104,9 +114,10 @@ def apply_objection(judged: Sequence[ItemOutcome], objection: Objection) -> tupl
 
 
 def extract_cluster_commands(item: Item, chart: Chart) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """Yield the transition and the inputs of each proposal on ``@cluster`` in an item.
+    """Yield the transition and the inputs of each proposal for the project ``@cluster`` in ``item``.
 
-    Sent bytes are canonical, so a plain search for the project's name rules out most proposals without decoding them.
+    Proposals are stored as canonical JSON, so a plain search for the project's name rules out most of them without
+    decoding.
     """
     match item:
         case ProposalItem(sent=sent) if CLUSTER.encode() in sent:

@@ -1,9 +1,9 @@
 """Refuses proposals while this node's disk is slow or nearly full.
 
-A leader whose disk does not finish a sync refuses proposals: they would wait for the disk while another leader could
-take them. A node that is nearly full refuses them too, since the next write may be the last. The space that is left is
-a reserve for repairs: the node still takes whatever manages the cluster, and stores what its peers replicate to it.
-When nothing fits any more, it stops with the exit code of a failed disk.
+A leader whose disk does not finish a sync refuses proposals, because they would wait for the disk while another leader
+could take them. A node whose disk is nearly full refuses proposals too, since the next write may be the last that fits.
+The remaining space is a reserve for repairs: the node still accepts the steps that manage the cluster, and stores what
+its peers replicate to it. When nothing fits any more, the node stops with the exit code of a failed disk.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from swoosh.outcome import Code, Unavailable, build_not_admitted
 
 MIB = 1 << 20
 
-NOTICED_SECONDS = 0.05
-"""A faster sync is normal and is not reported."""
-_MANAGERS = frozenset({"admin", "node"})
+SLOW_SYNC_SECONDS = 0.05
+"""A sync of the disk is reported as slow once it has taken this many seconds."""
+_CLUSTER_MANAGER_ROLES = frozenset({"admin", "node"})
 
 _log = structlog.get_logger(__name__)
 
@@ -30,11 +30,9 @@ _log = structlog.get_logger(__name__)
 class DiskMonitor:
     """Tells whether a node's disk is stalled or nearly full. Call ``refresh`` regularly to update the free space.
 
-    Args:
-        stalled_s: returns the seconds for which consensus has been waiting for a sync, or None.
-        free: returns the number of free bytes.
-        min_free_bytes: below this many free bytes, only repairs are admitted.
-        stall_timeout: a sync may take this many seconds before requests are refused.
+    ``stalled_s`` returns the seconds for which consensus has been waiting for a sync, or None. ``free`` returns the
+    number of free bytes. Below ``min_free_bytes``, only steps that repair the cluster are admitted. A sync may take
+    ``stall_timeout`` seconds before requests are refused.
     """
 
     def __init__(
@@ -59,33 +57,33 @@ class DiskMonitor:
 
     @property
     def is_low(self) -> bool:
-        """Whether less space is free than configured."""
+        """Return whether the disk has less free space than the configured minimum."""
         return self.free_bytes < self._min_free_bytes
 
     @property
     def is_stalled(self) -> bool:
-        """Whether a sync takes so long that requests should not wait for it."""
+        """Return whether the current sync of the disk has taken so long that requests should not wait for it."""
         return (self._stalled_s() or 0.0) >= self._stall_timeout
 
     @property
-    def slowness(self) -> str | None:
-        """A message about a sync that takes long, or None."""
+    def slow_sync_problem(self) -> str | None:
+        """Return a message if the current sync of the disk is slow, and otherwise None."""
         stalled_s = self._stalled_s()
-        if stalled_s is not None and stalled_s >= NOTICED_SECONDS:
+        if stalled_s is not None and stalled_s >= SLOW_SYNC_SECONDS:
             return f"stalled: disk; a sync has taken {stalled_s:.1f} s so far"
         return None
 
     @property
     def problem(self) -> str | None:
-        """What is wrong with the disk now, or None."""
+        """Return a message if the disk is slow or low on space now, and otherwise None."""
         low = f"low disk space: {self.free_bytes // MIB} MiB free, {self._min_free_bytes // MIB} MiB are needed"
-        return self.slowness or (low if self.is_low else None)
+        return self.slow_sync_problem or (low if self.is_low else None)
 
-    def compute_required_free(self, work_bytes: int) -> int:
-        """Return how much must be free now before background work may write so many bytes.
+    def compute_required_free_bytes(self, work_bytes: int) -> int:
+        """Return how many bytes must be free before background work may write ``work_bytes`` to the disk.
 
-        The work must never be the reason why proposals are refused. If they are refused already, it may be the repair,
-        and gets up to half of what is left.
+        Background work must never push the disk below its reserve, which would get proposals refused. If the disk is
+        already below the reserve, the work may be what frees space, so it may use up to half of the remaining space.
         """
         self.refresh()
         above_reserve = work_bytes + self._min_free_bytes
@@ -94,26 +92,31 @@ class DiskMonitor:
 
     def check_admission(self, items: Sequence[Item], chart: Chart) -> Unavailable | None:
         """Return a refusal if the disk is stalled or too full for these items, and otherwise None."""
-        if not self.is_stalled and (not self.is_low or (items and all(is_repair(item, chart) for item in items))):
+        if not self.is_stalled and (
+            not self.is_low or (items and all(may_use_disk_reserve(item, chart) for item in items))
+        ):
             return None
         return build_not_admitted(Code.DISK_SLOW if self.is_stalled else Code.DISK_LOW, self.problem or "")
 
 
-def is_repair(item: Item, chart: Chart) -> bool:
-    """Return whether an item may use the disk's reserve.
+def may_use_disk_reserve(item: Item, chart: Chart) -> bool:
+    """Return whether ``item`` may enter the log although the disk is nearly full.
 
-    That is every step which only admins and nodes may sign, and every step which ends a project, since only a closed
-    one can be erased. The license counts too: without it no sink gets the records, so none could be removed.
+    Every step that only admins and nodes may sign is allowed. So is every step that ends a project, since only an ended
+    project can be erased. A license fact is allowed too, because without a license no records are delivered to their
+    sinks, and undelivered records cannot be removed.
     """
     try:
         match item:
             case SignedBatchItem(proposals=proposals):
-                return all(is_repair(each, chart) for each in proposals)
+                return all(may_use_disk_reserve(each, chart) for each in proposals)
             case FactItem(sent):
                 return facts.decode_fact(sent).kind == "license"
             case ProposalItem(sent, trusted):
                 named = proposal.parse_proposal(sent, trusted)
                 step = chart.get_statechart(named.project).find_transition(named.transition)
-                return step is not None and (_MANAGERS.issuperset(step.by) or "TERMINATED" in step.targets.values())
+                return step is not None and (
+                    _CLUSTER_MANAGER_ROLES.issuperset(step.by) or "TERMINATED" in step.targets.values()
+                )
     except Malformed:
         return False

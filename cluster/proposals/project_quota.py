@@ -25,15 +25,13 @@ from swoosh.wal import WalRecord
 
 
 class ProjectQuota:
-    """Counts the projects that each canonical principal created.
+    """Counts the projects that each principal has created, so that the leader can limit their number.
 
-    Args:
-        chart: the statechart; it and its released versions say which transitions create a project.
-        first_records: the first WAL record of every project, as stored.
-        limit: how many projects one signer may create; 0 means unlimited. It may be changed later.
+    ``chart`` and its released versions say which transitions create a project. ``first_records`` holds the stored first
+    WAL record of every project. ``limit`` is the number of projects that one signer may create, where 0 means
+    unlimited, and may be changed later.
 
-    Raises:
-        CorruptDataError: a stored record does not decode.
+    The constructor raises ``CorruptDataError`` if a stored record does not decode.
     """
 
     def __init__(self, chart: Chart, first_records: Iterable[bytes], limit: int) -> None:
@@ -52,10 +50,12 @@ class ProjectQuota:
         created = (record for record in records if record.seq == 1 and record.transition_name in self._creating)
         return [record.on_behalf_of or record.signer for record in created]
 
-    def find_excess(self, trial: StateOverlay, in_flight: Counter[str]) -> str | None:
-        """Return a message if ``trial`` would exceed a signer's limit of projects, and otherwise None.
+    def explain_exceeded_quota(self, trial: StateOverlay, in_flight: Counter[str]) -> str | None:
+        """Return a message if the projects created in the ``trial`` state would exceed a signer's limit of projects.
 
-        Projects that are committed or in flight count towards the limit.
+        Otherwise, return None.
+
+        The signer's committed projects count towards the limit, and so do its projects in ``in_flight``.
         """
         created = self.list_creators(step.record for step in trial.steps)
         for signer, more in Counter(created).items() if created else ():

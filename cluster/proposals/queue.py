@@ -34,10 +34,10 @@ from functools import partial
 from itertools import count
 from typing import Any
 
-from cluster.proposals.chart_support import Objection, apply_objection
+from cluster.proposals.chart_support import LeaderObjection, apply_objection
 from cluster.proposals.project_quota import ProjectQuota
-from cluster.proposals.ranks import FairRanks, caller_of
-from cluster.proposals.wait_estimate import WaitEstimate
+from cluster.proposals.ranks import FairRanks, extract_item_signer
+from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.raft.driver import CommitResult, NoQuorum, NotLeader, Raft
 from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.eager import EagerFuture
@@ -61,28 +61,40 @@ from swoosh.reducer import Place
 
 QUEUE_ITEMS_MAX = 8_192
 QUEUE_BYTES_MAX = 64 << 20
-SECONDS_EACH = 0.004
-"""The expected time per item while the queue is short."""
-CLOCKS_SECONDS = 0.05
-"""How long a check of the clocks is trusted when items are queued. Consensus checks again before each entry."""
-JUDGED_MAX = 128
-"""At most this many proposals and facts are judged in one tick, which takes about 30 ms. A batch is one item and is
-judged as a whole."""
-FILL_SECONDS_MAX = 0.05
-"""An entry is put off for unread requests only until its first item has waited this long. They may bring no items."""
+EXPECTED_SECONDS_PER_ITEM = 0.004
+"""An item is expected to take this many seconds while the proposal queue is short."""
+CLOCK_CHECK_VALID_SECONDS = 0.05
+"""When items are queued, a successful check of the nodes' clocks is trusted for this many seconds.
 
-SHORT_ENTRY_MAX = 16
-"""While there are light callers, an entry with this many proposals takes no more from busy callers."""
+Raft checks the clocks again before each log entry.
+"""
+EVALUATED_PER_TICK_MAX = 128
+"""At most this many proposals and facts are evaluated in one tick of Raft, which takes about 30 ms.
+
+A batch is one item and is evaluated as a whole.
+"""
+ENTRY_FILL_SECONDS_MAX = 0.05
+"""The next log entry waits for unread requests only until its first item has waited this many seconds, because
+those requests may bring no items.
+"""
+
+SHORT_ENTRY_PROPOSALS_MAX = 16
+"""While callers that send few proposals are active, a log entry with this many proposals takes no more from callers
+that send many.
+"""
 LIGHT_CALLER_SECONDS = 10.0
-"""Entries stay short for this long after a light caller has overtaken at least `SHORT_ENTRY_MAX` proposals."""
+"""Log entries are kept short for this many seconds after a light caller, which sends few proposals, has overtaken
+at least `SHORT_ENTRY_PROPOSALS_MAX` queued proposals.
+"""
 
 
 @dataclass(slots=True, eq=False)
-class QueueTicket:
-    """An item in the leader's queue, and the callback for its answers (one per proposal or fact in it).
+class QueuedItem:
+    """Holds an item in the leader's proposal queue, and the callback for its answers (one per proposal or fact in the
+    item).
 
-    ``in_flight`` means that the item may still be applied, by its own entry or by that of an earlier proposal with the
-    same idempotency key.
+    ``in_flight`` means that the item may still be applied, by its own log entry or by the entry of an earlier proposal
+    with the same idempotency key.
     """
 
     item: Item
@@ -92,7 +104,7 @@ class QueueTicket:
     dry_run: bool
     since: float
     ahead: int
-    """The approximate number of items that were ahead of this one when it was queued."""
+    """Estimates how many items were ahead of this item when it was queued."""
     on_answers: Callable[[Sequence[Answer]], None]
     timer: TimerHandle | None = None
     in_flight: bool = False
@@ -100,7 +112,7 @@ class QueueTicket:
 
     @property
     def size(self) -> int:
-        """The number of answers that the item needs, which is one per proposal or fact."""
+        """Return the number of answers that the item needs, which is one per proposal or fact."""
         return count_item_outcomes(self.item)
 
     def set_answers(self, answers: Sequence[Answer]) -> None:
@@ -128,15 +140,15 @@ class QueueTicket:
             )
 
 
-UnconfirmedOutcomes = tuple[QueueTicket, tuple[ItemOutcome, ...]]
+UnconfirmedOutcomes = tuple[QueuedItem, tuple[ItemOutcome, ...]]
 
 
 class ProposalQueue:
-    """Queues proposals and facts on the leader, judges them, and groups the accepted ones into log entries.
+    """Queues proposals and facts on the leader, evaluates them, and groups the accepted items into log entries.
 
-    Args:
-        spawn: runs a coroutine in the background; its owner cancels it at shutdown.
-        objection: returns why this leader keeps an item out of the log, whatever the machine would decide, or None.
+    ``spawn`` runs a coroutine in the background, and the owner of ``spawn`` cancels that coroutine at shutdown.
+    ``objection`` returns why this leader keeps an item out of the log regardless of the state machine's decision, or
+    None.
     """
 
     def __init__(
@@ -146,14 +158,14 @@ class ProposalQueue:
         quota: ProjectQuota,
         clock: Clock,
         spawn: Callable[[Coroutine[Any, Any, None]], object],
-        objection: Callable[[Item], Objection | None] = lambda item: None,
+        objection: Callable[[Item], LeaderObjection | None] = lambda item: None,
     ) -> None:
         self._raft = raft
         self._machine = machine
         self._quota = quota
         self._clock = clock
         self._spawn, self._objection = spawn, objection
-        self._queue: list[tuple[int, int, QueueTicket]] = []
+        self._queue: list[tuple[int, int, QueuedItem]] = []
         """A heap, by rank and then by arrival."""
         self._ranks, self._numbers = FairRanks(), count()
         self._queued_bytes = self._queued_proposals = 0
@@ -162,7 +174,7 @@ class ProposalQueue:
         self._overtaken_at = float("-inf")
         """When a light caller last went ahead of a long queue."""
         self._unread_requests = 0
-        self._wait_estimate = WaitEstimate(clock, SECONDS_EACH)
+        self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_ITEM)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[CommitResult, object], None]] = (0, 0, lambda fate, applied: None)
         """The index and term of the newest entry that was made here, and the function that answers its callers."""
@@ -190,7 +202,7 @@ class ProposalQueue:
         of Raft, so it must not raise.
         """
         now = self._clock.monotonic()
-        if now - self._clocks_good_at >= CLOCKS_SECONDS:
+        if now - self._clocks_good_at >= CLOCK_CHECK_VALID_SECONDS:
             problem = self._raft.clock_problem
             if problem is None:
                 self._clocks_good_at = now
@@ -198,34 +210,34 @@ class ProposalQueue:
                 self.refuse_queued(problem, Code.CLOCK, keep=self._is_clock_acceptance)
                 if dry_run or not all(map(self._is_clock_acceptance, items)):
                     return build_not_admitted(Code.CLOCK, problem)
-        signer = caller_of(items[0])  # one for all, because later items may build on earlier ones
+        signer = extract_item_signer(items[0])  # one for all, because later items may build on earlier ones
         refusal = self.check_overload(signer)
         if refusal is not None:
             return refusal
         weights = list(map(log_entry.measure_item_bytes, items))
-        refusal = self._make_room(len(items), sum(weights), self._ranks.next_rank(signer))
+        refusal = self._evict_to_make_room(len(items), sum(weights), self._ranks.next_rank(signer))
         if refusal is not None:
             return refusal
         if not self._queue:
             self._advanced_at = now
         for item, weight, callback in zip(items, weights, callbacks, strict=True):
-            is_long = self._queued_proposals >= SHORT_ENTRY_MAX
-            ticket = QueueTicket(item, signer, weight, deadline, dry_run, now, self._count_ahead(signer), callback)
+            is_long = self._queued_proposals >= SHORT_ENTRY_PROPOSALS_MAX
+            ticket = QueuedItem(item, signer, weight, deadline, dry_run, now, self._count_ahead(signer), callback)
             ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.expire)
-            if self._push(ticket) < self._ranks.current_round and is_long:
+            if self._push_and_rank(ticket) < self._ranks.current_round and is_long:
                 self._overtaken_at = now
-        if not self._should_wait_for_more():
+        if not self._should_wait_for_unread_requests():
             self._raft.request_tick()
         return None
 
     def set_unread_requests(self, requests: int) -> None:
         """Record how many requests have reached this node, are still unread, and will probably bring items."""
         self._unread_requests = requests
-        if self._queue and not self._should_wait_for_more():
+        if self._queue and not self._should_wait_for_unread_requests():
             self._raft.request_tick()
 
     def check_overload(self, caller: str) -> Unavailable | None:
-        """Return a refusal if another item of this caller would wait too long, and otherwise None.
+        """Return a refusal if another item from ``caller`` would wait too long in the queue, and otherwise None.
 
         The check is cheap, so that it can be made before a request is read.
         """
@@ -237,8 +249,12 @@ class ProposalQueue:
         """Estimate how many items would be served before another item of this caller."""
         return min(len(self._queue), self._ranks.count_ahead(caller))
 
-    def _make_room(self, items: int, weight: int, rank: int) -> Unavailable | None:
-        """Evict items of a higher rank until the new items fit into the queue. Return a refusal if they cannot fit."""
+    def _evict_to_make_room(self, items: int, weight: int, rank: int) -> Unavailable | None:
+        """Evict queued items that would be served later than ``rank``, until ``items`` new items with ``weight`` bytes
+        fit into the queue.
+
+        Return None on success, or a refusal if the new items cannot fit.
+        """
         while len(self._queue) + items > QUEUE_ITEMS_MAX or self._queued_bytes + weight > QUEUE_BYTES_MAX:
             full = f"{len(self._queue)} items of {self._queued_bytes} bytes wait already"
             last = max(self._queue, default=None)
@@ -250,7 +266,7 @@ class ProposalQueue:
             last[-1].answer_all_with(build_not_admitted(Code.OVERLOADED, f"{full}, most of them before this one"))
         return None
 
-    def _push(self, ticket: QueueTicket) -> int:
+    def _push_and_rank(self, ticket: QueuedItem) -> int:
         """Add an item to the queue, and return its rank."""
         size = ticket.size
         rank = self._ranks.join(ticket.caller, is_large=size > 1)
@@ -259,7 +275,7 @@ class ProposalQueue:
         self._queued_proposals += size
         return rank
 
-    def _on_removed(self, ticket: QueueTicket) -> None:
+    def _on_removed(self, ticket: QueuedItem) -> None:
         self._ranks.leave(ticket.caller)
         self._queued_bytes -= ticket.weight
         self._queued_proposals -= ticket.size
@@ -290,7 +306,7 @@ class ProposalQueue:
             self._on_removed(ticket)
         for *_, ticket in queued:
             if keep(ticket.item):
-                self._push(ticket)
+                self._push_and_rank(ticket)
             else:
                 ticket.answer_all_with(build_not_admitted(code, reason))
 
@@ -299,8 +315,10 @@ class ProposalQueue:
         return any(self._is_clock_acceptance(ticket.item) for *_, ticket in self._queue)
 
     def _is_clock_acceptance(self, item: Item) -> bool:
-        """Return whether an item is an admin's command to accept the clocks, which may be appended despite wrong
-        clocks."""
+        """Return whether ``item`` is an admin's command to accept the nodes' clocks as they are.
+
+        Only such a command may be appended while the clocks seem wrong.
+        """
         if not isinstance(item, ProposalItem) or CLUSTER.encode() not in item.sent:
             return False
         sent = decode_proposal(item.sent)
@@ -315,7 +333,9 @@ class ProposalQueue:
 
         Return None if nothing that waits may enter the log, or if more items are about to arrive.
         """
-        if self._should_wait_for_more():  # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick
+        if (
+            self._should_wait_for_unread_requests()
+        ):  # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick
             return None
         place = Place(self._raft.last_index + 1, term, stamp_us)
         layer = self._machine.pending.open_overlay()
@@ -345,26 +365,31 @@ class ProposalQueue:
 
         return data, done
 
-    def _should_wait_for_more(self) -> bool:
-        """Return whether the next entry should wait for unread requests.
+    def _should_wait_for_unread_requests(self) -> bool:
+        """Return whether the next log entry should wait for requests that have arrived but are still unread.
 
-        A single item and a light caller never wait.
+        The entry never waits if only one item is queued, or if the first item comes from a caller that sends few
+        proposals.
         """
-        if len(self._queue) <= 1 or self._queued_proposals >= min(self._unread_requests, self._busy_entry_max()):
+        if len(self._queue) <= 1 or self._queued_proposals >= min(
+            self._unread_requests, self._get_entry_limit_for_busy_callers()
+        ):
             return False
         rank, _, first = self._queue[0]
-        return rank >= self._ranks.current_round and self._clock.monotonic() - first.since < FILL_SECONDS_MAX
+        return rank >= self._ranks.current_round and self._clock.monotonic() - first.since < ENTRY_FILL_SECONDS_MAX
 
-    def _busy_entry_max(self) -> int:
-        """Return the number of proposals at which an entry takes no more from busy callers."""
+    def _get_entry_limit_for_busy_callers(self) -> int:
+        """Return the number of proposals at which a log entry takes no more from busy callers, which are those that
+        send many proposals.
+        """
         has_light_callers = self._clock.monotonic() - self._overtaken_at < LIGHT_CALLER_SECONDS
-        return SHORT_ENTRY_MAX if has_light_callers else JUDGED_MAX
+        return SHORT_ENTRY_PROPOSALS_MAX if has_light_callers else EVALUATED_PER_TICK_MAX
 
     def answer_applied(self, applied: Applied) -> None:
-        """Answer the callers whose entry was just applied.
+        """Answer the callers whose items are in the log entry that was just ``applied``.
 
         Raft reports the entry's result only after this node has also stored the new state. Callers need not wait for
-        that, because the entry is on the disks of a majority.
+        that write, because the entry is already on the disks of a majority.
         """
         index, term, settle = self._appended
         if (index, term) == (applied.position.index, applied.position.term):
@@ -372,22 +397,22 @@ class ProposalQueue:
 
     def _judge_waiting_items(
         self, layer: StateOverlay, place: Place, weight: int
-    ) -> tuple[list[QueueTicket], list[ItemOutcome], list[UnconfirmedOutcomes]]:
+    ) -> tuple[list[QueuedItem], list[ItemOutcome], list[UnconfirmedOutcomes]]:
         """Judge waiting items in the order of their ranks, until the entry is full or the limit of one tick is reached.
 
         ``weight`` is the number of bytes that the entry already has. Return the items that join the entry, their
         outcomes, and the outcomes that may be sent only after leadership is confirmed.
         """
-        included: list[QueueTicket] = []
+        included: list[QueuedItem] = []
         outcomes: list[ItemOutcome] = []
         verdicts: list[UnconfirmedOutcomes] = []
         in_flight = Counter(self._quota.list_creators(step.record for step in self._machine.pending.iter_transitions()))
         size = 0
-        turn, busy_max = self._ranks.current_round, self._busy_entry_max()
+        turn, busy_max = self._ranks.current_round, self._get_entry_limit_for_busy_callers()
         epoch = self._machine.registry.cluster.members.config_epoch
         while self._queue and layer.registry.cluster.members.config_epoch == epoch:  # nothing follows a seal
             rank, _, ticket = self._queue[0]
-            size_limit = busy_max if rank >= turn else JUDGED_MAX
+            size_limit = busy_max if rank >= turn else EVALUATED_PER_TICK_MAX
             if (size and size + ticket.size > size_limit) or (
                 weight and weight + ticket.weight > limits.ENTRY_BYTES_MAX
             ):
@@ -418,20 +443,20 @@ class ProposalQueue:
     def _judge_item(
         self, layer: StateOverlay, place: Place, item: Item, in_flight: Counter[str]
     ) -> tuple[StateOverlay, tuple[ItemOutcome, ...]]:
-        """Judge an item on a trial layer of the state.
+        """Evaluate ``item`` on a trial overlay of the state ``layer``. Return the overlay and the item's outcomes.
 
-        The caller merges that layer into the entry's if it is accepted.
+        If the item is accepted, the caller merges the overlay into ``layer``.
         """
         trial = StateOverlay(layer, layer.chart)
         judged = trial.evaluate_item(place, item)
-        excess = self._quota.find_excess(trial, in_flight)
+        excess = self._quota.explain_exceeded_quota(trial, in_flight)
         if excess is not None:  # append none of it; only answers that repeat earlier records still hold
             judged = tuple(
                 o if _is_recorded_duplicate(layer, o) else _refuse_over_quota(layer, o, excess) for o in judged
             )
         return trial, judged
 
-    def _pop(self) -> QueueTicket:
+    def _pop(self) -> QueuedItem:
         rank, _, ticket = heapq.heappop(self._queue)
         self._ranks.on_served(rank)
         self._on_removed(ticket)
@@ -440,7 +465,10 @@ class ProposalQueue:
         return ticket
 
     async def _confirm_and_answer(self, verdicts: list[UnconfirmedOutcomes], place: Place) -> None:
-        """Confirm leadership with a read round, and then send outcomes for which no entry was appended."""
+        """Confirm with a majority that this node is still the leader.
+
+        Then send callers their ``verdicts``, which are outcomes for which no log entry was appended.
+        """
         deadline = max(ticket.deadline for ticket, _ in verdicts)
         confirmed = False
         try:
@@ -454,11 +482,12 @@ class ProposalQueue:
 
 
 def _answer_entry(
-    included: list[QueueTicket], verdicts: list[UnconfirmedOutcomes], fate: CommitResult, applied: object
+    included: list[QueuedItem], verdicts: list[UnconfirmedOutcomes], fate: CommitResult, applied: object
 ) -> None:
-    """Answer all items that were judged for a log entry, once it is known whether the entry was committed.
+    """Answer all items that were evaluated for a log entry, once ``fate`` says whether the entry was committed.
 
-    The items in the entry share its result. Its commit also confirms the outcomes of the other items.
+    The ``included`` items share the entry's result. A commit also confirms this node's leadership, and with it the
+    ``verdicts`` of the items that did not enter the log.
     """
     if fate is CommitResult.COMMITTED and isinstance(applied, Applied):
         outcomes = iter(applied.outcomes)
@@ -503,9 +532,10 @@ def _changes_state(outcome: ItemOutcome) -> bool:
 
 
 def _is_recorded_duplicate(view: Machine | StateOverlay, outcome: ItemOutcome) -> bool:
-    """Return whether the outcome is a duplicate of a record that this state already has.
+    """Return whether ``outcome`` is a duplicate of a record that the state ``view`` already has.
 
-    A committed record stays true whoever leads. A record in flight does not, nor does one of this same entry.
+    A committed record stays valid after a change of leader, so its duplicate can be answered at once. A record that is
+    still in flight, or is in the entry being built, may be lost.
     """
     if not isinstance(outcome, Accepted) or not outcome.duplicate:
         return False

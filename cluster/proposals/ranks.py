@@ -1,9 +1,10 @@
-"""Orders the items of a queue fairly, so that no caller waits long because another one sends a lot.
+"""Orders the items of a queue fairly, so that no caller waits long because another caller sends a lot.
 
-Each item gets a rank, and lower ranks are served first. A caller's first item has the same rank as the first items of
-all others, its second the next rank, and so on: round robin. A caller that was not served in the last round goes before
-all others. So a flood waits behind light callers, whether it comes from one caller or from many. Nobody is overtaken
-for ever, because the rank of new items rises with each round. The items of one caller stay in order.
+Each item gets a rank, and lower ranks are served first. The order is round robin: a caller's first item has the same
+rank as the first items of all other callers, its second item has the next rank, and so on. A caller that was not served
+in the last round goes before all others. So a flood waits behind callers that send little, whether the flood comes from
+one caller or from many. No item is overtaken for ever, because the rank of new items rises with each round. The items
+of one caller stay in order.
 """
 
 from __future__ import annotations
@@ -16,19 +17,19 @@ from swoosh.entry import Item, SignedBatchItem
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.principal import normalise
 
-REMEMBERED = 1_024
-"""Once more callers than this are known, those that were not served in the last round are forgotten."""
+REMEMBERED_CALLERS_MAX = 1_024
+"""Once more than this many callers are known, the callers that were not served in the last round are forgotten."""
 
 
-class _SignerFields(msgspec.Struct):
+class _ItemSignerFields(msgspec.Struct):
     signer: str = ""
     provider: str = ""
 
 
-_decoder = msgspec.json.Decoder(_SignerFields)
+_decoder = msgspec.json.Decoder(_ItemSignerFields)
 
 
-def caller_of(item: Item) -> str:
+def extract_item_signer(item: Item) -> str:
     """Return the principal that signed an item, or an empty string if the item cannot be decoded."""
     try:
         sent = _decoder.decode(item.proposals[0].sent if isinstance(item, SignedBatchItem) else item.sent)
@@ -38,7 +39,10 @@ def caller_of(item: Item) -> str:
 
 
 class FairRanks:
-    """Assigns round-robin ranks to the items of one queue. Call `leave` once for each `join`."""
+    """Assigns round-robin ranks to the items of one queue, so that their callers are served fairly.
+
+    Call `leave` once for each `join`.
+    """
 
     def __init__(self) -> None:
         self.current_round = 1
@@ -48,12 +52,16 @@ class FairRanks:
         """For each caller, the rank of its newest item."""
 
     def next_rank(self, caller: str) -> int:
-        """Return the rank that the caller's next item would get. Below ``current_round``, it goes before all others."""
+        """Return the rank that the next item of ``caller`` would get.
+
+        An item whose rank is below ``current_round`` goes before all other items.
+        """
         return max(self._newest.get(caller, -1) + 1, self.current_round - 1)
 
     def count_ahead(self, caller: str) -> int:
-        """Estimate how many items would be served before the caller's next one, assuming one per caller in each
-        rank."""
+        """Estimate how many items would be served before the next item of ``caller``, assuming that each waiting
+        caller has one item in each rank.
+        """
         return max(0, self.next_rank(caller) - self.current_round + 1) * len(self.waiting)
 
     def join(self, caller: str, *, is_large: bool = False) -> int:
@@ -61,7 +69,9 @@ class FairRanks:
 
         A large item waits for the next round, even if its caller has sent nothing else.
         """
-        if len(self._newest) > REMEMBERED + len(self.waiting):  # newcomers alone raise no rank, and overtake the others
+        if len(self._newest) > REMEMBERED_CALLERS_MAX + len(
+            self.waiting
+        ):  # newcomers alone raise no rank, and overtake the others
             self.on_served(self.current_round + 1)
         self._newest[caller] = rank = (
             max(self.next_rank(caller), self.current_round + 1) if is_large else self.next_rank(caller)
@@ -81,5 +91,5 @@ class FairRanks:
         """Advance the current round, because an item of this rank is being served."""
         if rank > self.current_round:
             self.current_round = rank
-            if len(self._newest) > REMEMBERED + len(self.waiting):
+            if len(self._newest) > REMEMBERED_CALLERS_MAX + len(self.waiting):
                 self._newest = {caller: newest for caller, newest in self._newest.items() if newest >= rank - 1}

@@ -1,14 +1,14 @@
-"""Quarantines projects when a request contains secrets. It runs once, on the node that receives the request.
+"""Quarantines projects when a request contains secrets. The check runs once, on the node that receives the request.
 
-If policy quarantines something in a request, the request is refused with the findings. The node then proposes
-POLICY_BREACHED on the project concerned, signed with its own key. So the log records the breach in place of the
-request, and all replicas agree on it, even if their policies differ. Replicas that scan would need the same rules and
-the same engine for ever, to replay the log. The secret is not just removed from the request: what is stored would not
-be what was signed, and nobody would change the secret.
+If the policy demands a quarantine for something in a request, the request is refused with the findings. The node then
+proposes POLICY_BREACHED on the project concerned, signed with its own key. So the log records the breach in place of
+the request, and all replicas agree on the breach, even if their policies differ. If every replica scanned instead, it
+would need the same rules and the same scanner for ever to replay the log. The secret is not just removed from the
+request, because the stored request would then differ from the signed request, and nobody would change the secret.
 
-This module never passes on the secret itself: findings hold places and hashes, and a refusal that might quote the
-request says only what kind of thing was found. Rights are checked before, or a stranger could quarantine anybody's
-project.
+This module never passes on the secret itself: findings hold only locations and hashes, and a refusal that might quote
+the request says only what kind of secret was found. The sender's rights are checked first, because otherwise a stranger
+could quarantine anybody's project.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 from swoosh.proposal import BREACH_KEY, CLUSTER, DEFAULT_PROJECT
 
-_RETRY_FIELDS = frozenset({"signature", "hlc", "current_state_hash"})
-"""Fields that differ when the same request is sent again."""
+_FIELDS_CHANGED_BY_RETRY = frozenset({"signature", "hlc", "current_state_hash"})
+"""These fields of a proposal may differ when the same request is sent again."""
 _log = structlog.get_logger(__name__)
 
-Submit = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
+ItemSubmitter = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 
 
 class WaitForRead(Protocol):
@@ -42,7 +42,7 @@ class WaitForRead(Protocol):
     async def __call__(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None: ...
 
 
-class _RequestNames(NamedTuple):
+class _RequestIdentifiers(NamedTuple):
     project: str
     transition: str
     idem_key: str
@@ -51,13 +51,11 @@ class _RequestNames(NamedTuple):
 class SecretCheck:
     """Scans incoming requests for secrets according to this node's policy, and quarantines the projects concerned.
 
-    Args:
-        signer: signs the proposals that record a breach.
-        read: waits until this node has applied what is committed.
-        submit: sends a proposal to the leader, on any node.
+    ``signer`` signs the proposals that record a breach of the policy. ``read`` waits until this node has applied the
+    committed entries. ``submit`` sends a proposal to the leader from any node.
     """
 
-    def __init__(self, scanner: Scanner, signer: NodeSigner, read: WaitForRead, submit: Submit) -> None:
+    def __init__(self, scanner: Scanner, signer: NodeSigner, read: WaitForRead, submit: ItemSubmitter) -> None:
         self.scanner = scanner
         self._signer, self._read, self._submit = signer, read, submit
         self.counts: Counter[str] = Counter()
@@ -70,11 +68,13 @@ class SecretCheck:
         return findings
 
     def redact_refusal(self, refused: Refused) -> Refused:
-        """Remove possible quotes of a secret, whole or cut, from a refusal that was decided without looking at state.
+        """Remove possible quotes of a secret, whole or truncated, from a refusal that was decided without looking at
+        the state.
 
-        It scans the refusal, not the request: the sender has proved nothing yet, so checking it must stay cheap.
+        The refusal is scanned instead of the request, because the sender is not authenticated yet, so the check must
+        stay cheap.
         """
-        names = self._get_quotable_names(msgspec.structs.asdict(refused))
+        names = self._get_safe_request_identifiers(msgspec.structs.asdict(refused))
         rules = self.scanner.begun(LINE_FEED.join(refused.reasons))
         reasons = refused.reasons
         if rules:
@@ -84,10 +84,12 @@ class SecretCheck:
     async def refuse(
         self, document: Any, findings: Sequence[SecretFinding], deadline: float, *, dry_run: bool
     ) -> Refused | Unavailable:
-        """Quarantine every project for which the request contains a finding, and return the refusal.
+        """Quarantine every project for which the request ``document`` contains a secret, and return the request's
+        refusal.
 
-        The refusal lists the findings, or says why the breach could not be recorded. In both cases the request itself
-        was not submitted. A dry run quarantines nothing. ``findings`` must be those that call for a quarantine.
+        The refusal lists the ``findings``, or says why the breach could not be recorded. In both cases the request
+        itself was not submitted. A dry run quarantines nothing. ``findings`` must hold only findings that call for a
+        quarantine.
         """
         if not dry_run:
             _log.warning("request refused by policy", findings=[_describe_finding(each) for each in findings])
@@ -100,12 +102,14 @@ class SecretCheck:
         return Refused(
             Code.QUARANTINED,
             tuple(f"{each.rule} ({each.severity}) at {each.location}" for each in listed),
-            *self._get_quotable_names(document),
+            *self._get_safe_request_identifiers(document),
             findings=tuple(map(_describe_finding, listed)),
         )
 
     def build_status(self) -> dict[str, Any]:
-        """Build the status for `/health`: this node's policy, the leader's policy, and whether they agree."""
+        """Build the status for `/health`, which shows this node's policy for secrets, the leader's policy, and
+        whether the two agree.
+        """
         recorded = self._signer.machine.registry.fact("policy", "policy")
         mine = {"version": self.scanner.policy.version, "hash": self.scanner.policy.hash}
         leaders = (
@@ -129,10 +133,12 @@ class SecretCheck:
                 yield project, report.breach(findings, self.scanner.policy, "a request", principal=who)
 
     def _is_exempt_from_quarantine(self, part: Any) -> bool:
-        """Return whether a secret in this proposal refuses only the proposal, without quarantining its project.
+        """Return whether a secret in the proposal ``part`` only gets that proposal refused, without quarantining its
+        project.
 
-        That is so for the board: a plan or an issue may hold a secret by mistake, and the work on all other tasks
-        should go on. An unknown transition needs no role, so it must not quarantine either.
+        Steps on the task board are exempt, because a plan or an issue may hold a secret by mistake, and the work on all
+        other tasks should go on. An unknown transition is exempt too, because anybody may propose it without having a
+        role.
         """
         if "transition" not in part:
             return False
@@ -166,10 +172,13 @@ class SecretCheck:
                     _log.warning("breach not recorded", project=project_id, answer=answer)
                     return None
 
-    def _get_quotable_names(self, document: Any) -> _RequestNames:
-        """Return the project, transition and idempotency key of a request. Any that may hold a secret is left empty."""
-        names = (str(document.get(name, "")) for name in _RequestNames._fields)
-        return _RequestNames(*("" if self.scanner.begun(text) else text for text in names))
+    def _get_safe_request_identifiers(self, document: Any) -> _RequestIdentifiers:
+        """Return the project, transition and idempotency key of the request ``document``.
+
+        A value that may contain a secret is replaced by an empty string.
+        """
+        names = (str(document.get(name, "")) for name in _RequestIdentifiers._fields)
+        return _RequestIdentifiers(*("" if self.scanner.begun(text) else text for text in names))
 
 
 def _split_request(document: Any) -> list[tuple[Any, str]]:
@@ -190,7 +199,7 @@ def _get_project_id(part: Any) -> str | None:
 
 def _strip_retry_fields(document: Any) -> Any:
     """Return a request without the fields that change when it is sent again."""
-    lasting = {name: value for name, value in document.items() if name not in _RETRY_FIELDS}
+    lasting = {name: value for name, value in document.items() if name not in _FIELDS_CHANGED_BY_RETRY}
     if "proposals" in lasting:
         lasting["proposals"] = [_strip_retry_fields(member) for member in lasting["proposals"]]
     return lasting

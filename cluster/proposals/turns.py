@@ -1,12 +1,13 @@
 """Implements `Prefer: turn`, with which callers that compete for one project wait in line and retry one at a time.
 
-A proposal is signed for one HEAD, so of all that were sent for it, one is accepted. If the others tried again at once,
-all but one would again be in vain, and callers near the leader would win most often. So the leader lets those that were
-late wait in a line, and tells the newest HEAD to one of them at a time. The next one learns it when the first has its
-answer, or takes too long.
+A proposal is signed for one state hash (HEAD), so only one of the proposals for that hash is accepted. If the refused
+callers all tried again at once, all but one would be refused again, and callers near the leader would win most often.
+So the leader lets the refused callers wait in a line, and tells the newest HEAD to one caller at a time. The next
+caller learns the HEAD when the previous caller has its answer, or takes too long.
 
-Only proposals that ask for it come here. All others are judged as always, so a caller can lose against one even in its
-turn; it then keeps its place. Nothing here is replicated: a new leader begins with empty lines.
+Only proposals with that preference wait in line. All other proposals are evaluated as usual, so a caller can lose
+against such a proposal even in its turn, and then keeps its place. Nothing here is replicated, so a new leader begins
+with empty lines.
 """
 
 from __future__ import annotations
@@ -25,18 +26,24 @@ from swoosh.machine import Machine
 from swoosh.outcome import Accepted, Answer, Code, Refused
 from swoosh.proposal import NormalizedProposal
 
-TURN_SECONDS = 0.5
-"""How long the others wait for a caller that has its turn. It only has to sign and send."""
-PLACE_SECONDS = 10.0
-"""How long a place is kept for a caller that does not wait there."""
+TURN_TIMEOUT_SECONDS = 0.5
+"""The other callers in a project's line wait this many seconds for the caller whose turn it is.
 
-Submit = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
-"""Has the leader judge items by a deadline (monotonic seconds)."""
+That caller only has to sign and send its proposal.
+"""
+PLACE_RETENTION_SECONDS = 10.0
+"""A caller's place in a project's line is kept for this many seconds while the caller has no request waiting."""
+
+LeaderSubmitter = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
+"""Submits items to the leader's queue with a deadline (monotonic seconds), and returns their answers."""
 
 
 @dataclass(slots=True, eq=False)
-class _Waiter:
-    """The place of one idempotency key in a project's line. While its caller waits, ``called`` is not done."""
+class _PlaceInLine:
+    """Holds the place of one idempotency key in a project's line.
+
+    The future ``called`` stays pending while the key's caller waits for its turn.
+    """
 
     called: asyncio.Future[None]
     left_at: float = 0.0
@@ -44,11 +51,14 @@ class _Waiter:
 
 @dataclass(slots=True, eq=False)
 class _WaitingLine:
-    """The callers that wait for one project, by idempotency key in order of arrival, and the key whose turn it is."""
+    """Holds the callers that wait for their turn at one project, by idempotency key in order of arrival.
+
+    ``turn`` is the key whose turn it is.
+    """
 
     over: asyncio.Future[None]
-    """Done when the present turn is over."""
-    places: dict[str, _Waiter] = field(default_factory=dict)
+    """This future completes when the current caller's turn is over."""
+    places: dict[str, _PlaceInLine] = field(default_factory=dict)
     turn: str | None = None
     timer: TimerHandle | None = None
 
@@ -56,17 +66,17 @@ class _WaitingLine:
 class TurnScheduler:
     """Lets callers that compete for a project retry one at a time. The leader keeps one line for each project."""
 
-    def __init__(self, machine: Machine, clock: Clock, submit: Submit) -> None:
+    def __init__(self, machine: Machine, clock: Clock, submit: LeaderSubmitter) -> None:
         self._machine = machine
         self._clock = clock
         self._submit = submit
         self._lines: dict[str, _WaitingLine] = {}
 
     async def submit(self, item: ProposalItem, deadline: float) -> Answer:
-        """Submit one proposal, and return its answer.
+        """Submit one proposal with `Prefer: turn`, and return its answer.
 
-        If the project's state hash has changed, the refusal is delayed until it is the caller's turn, and then has the
-        newest hash. At the deadline, it is returned as it is.
+        If the proposal is refused because the project's state hash has changed, the refusal is delayed until it is the
+        caller's turn, and then names the newest hash. If ``deadline`` comes first, the refusal is returned unchanged.
         """
         sent = proposal.parse_proposal(item.sent, item.trusted)
         line, project = self._lines.get(sent.project), self._machine.project(sent.project)
@@ -96,7 +106,7 @@ class TurnScheduler:
             line = self._lines[project] = _WaitingLine(_create_future())
         place = line.places.get(key)
         if place is None or place.called.done():
-            place = line.places[key] = _Waiter(_create_future())
+            place = line.places[key] = _PlaceInLine(_create_future())
         if line.turn in (None, key):
             self._start_next_turn(project)
         has_turn = await wait_until_deadline(self._clock, deadline, place.called)
@@ -112,8 +122,11 @@ class TurnScheduler:
                 self._start_next_turn(project)
 
     def _start_next_turn(self, project: str) -> None:
-        """Give the turn to the first caller that waits, and forget those that have been away for too long."""
-        line, kept_since = self._lines[project], self._clock.monotonic() - PLACE_SECONDS
+        """Give the turn to the first waiting caller in the project's line.
+
+        Drop the places of callers that have had no request waiting for too long.
+        """
+        line, kept_since = self._lines[project], self._clock.monotonic() - PLACE_RETENTION_SECONDS
         self._end_turn(line)
         line.places = {
             key: place for key, place in line.places.items() if not place.called.done() or place.left_at > kept_since
@@ -125,7 +138,7 @@ class TurnScheduler:
         line.turn = next((key for key, place in line.places.items() if not place.called.done()), None)
         if line.turn is not None:
             self._wake_waiter(line.places[line.turn])
-        line.timer = self._clock.call_later(TURN_SECONDS, partial(self._start_next_turn, project))
+        line.timer = self._clock.call_later(TURN_TIMEOUT_SECONDS, partial(self._start_next_turn, project))
 
     def _end_turn(self, line: _WaitingLine) -> None:
         if line.timer is not None:
@@ -133,7 +146,7 @@ class TurnScheduler:
         if not line.over.done():
             line.over.set_result(None)
 
-    def _wake_waiter(self, place: _Waiter) -> None:
+    def _wake_waiter(self, place: _PlaceInLine) -> None:
         if not place.called.done():
             place.called.set_result(None)
             place.left_at = self._clock.monotonic()

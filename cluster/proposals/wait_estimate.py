@@ -1,4 +1,6 @@
-"""Estimates how long a new item would wait in a queue, so that it can be refused at once instead of late."""
+"""Estimates how long a new item would wait in a queue, so that an item that would wait too long can be refused at
+once.
+"""
 
 from __future__ import annotations
 
@@ -6,17 +8,23 @@ from cluster.runtime.clock import Clock
 from swoosh.outcome import Code, Unavailable, build_not_admitted
 
 WAIT_SECONDS_MAX = 4.0
-"""A longer wait means that items arrive faster than they are served, so new ones are refused."""
-MEASURED_QUEUE_MIN = 128
-"""A shorter queue says nothing about the time per item, because its items are decided together."""
-AVERAGED = 16
+"""A new item is refused if it would wait for more than this many seconds, because such a wait means that items
+arrive faster than they are served.
+"""
+MEASURED_QUEUE_ITEMS_MIN = 128
+"""The time per item is measured only if at least this many items were queued ahead.
+
+The items of a shorter queue are decided together, so their wait says nothing about the time per item.
+"""
+MOVING_AVERAGE_ITEMS = 16
 """The time per item is a moving average over about this many items."""
 
 
-class WaitEstimate:
-    """Estimates the time per item in one queue, from the recent items that had many ahead of them.
+class QueueWaitEstimator:
+    """Estimates the time per item in one queue, from the waits of recent items that had many items ahead of them.
 
-    ``expected`` is the seconds per item before the first measurement, and their upper limit for a short queue.
+    ``expected`` is the seconds per item before the first measurement. It also caps the estimate while the queue is
+    short.
     """
 
     def __init__(self, clock: Clock, expected: float) -> None:
@@ -28,8 +36,10 @@ class WaitEstimate:
 
         The item arrived at ``since`` (monotonic seconds), behind ``ahead`` others.
         """
-        if ahead >= MEASURED_QUEUE_MIN:
-            self._seconds_each += ((self._clock.monotonic() - since) / ahead - self._seconds_each) / AVERAGED
+        if ahead >= MEASURED_QUEUE_ITEMS_MIN:
+            self._seconds_each += (
+                (self._clock.monotonic() - since) / ahead - self._seconds_each
+            ) / MOVING_AVERAGE_ITEMS
         else:  # what made the queue slow may be over
             self._seconds_each = min(self._seconds_each, self._expected)
 

@@ -1,9 +1,10 @@
-"""Finds agents that listen for offers and never register, at the addresses and DNS names in `whoosh.discover`.
+"""Finds agents that listen for council offers and never register, at the addresses and DNS names in `whoosh.discover`.
 
 The results are not replicated, so a new leader looks the names up again. An agent enters the replicated state only when
-it claims something, because only then is its id known.
+it claims a role or a task, because only then is its id known.
 
-If DNS says that a name has no records, its agents are gone. If DNS does not answer, the agents found before are kept.
+If DNS says that a name has no records, the agents at that name are dropped. If DNS does not answer, the agents that
+were found before are kept.
 """
 
 from __future__ import annotations
@@ -26,9 +27,8 @@ _log = structlog.get_logger(__name__)
 class AgentDiscovery:
     """Finds agents through DNS, and keeps their addresses while this node is the leader.
 
-    Attributes:
-        endpoints: the base URLs of the agents, sorted.
-        lookup_errors: the reason for the failure, for each configured entry whose last lookup failed.
+    ``endpoints`` lists the base URLs of the agents, sorted. ``lookup_errors`` holds the reason for each configured
+    entry whose last lookup failed.
     """
 
     def __init__(self, entries: Sequence[str], outbound: OutboundClient) -> None:
@@ -43,9 +43,9 @@ class AgentDiscovery:
         """Start the DNS lookups that are due. Each runs in its own task, so that a slow lookup delays no other."""
         pool.collect()
         for entry in self._names:
-            pool.start_if_due(entry, partial(self._look_up, entry, clock))
+            pool.start_if_due(entry, partial(self._resolve_entry, entry, clock))
 
-    async def _look_up(self, entry: str, clock: Clock) -> float:
+    async def _resolve_entry(self, entry: str, clock: Clock) -> float:
         """Resolve one `host:port` entry and update its agents. Return the seconds until the next lookup."""
         try:
             addresses = await run_with_timeout(clock, TIMEOUT_SECONDS, self._outbound.resolve(entry))

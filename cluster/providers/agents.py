@@ -30,10 +30,16 @@ from cluster.network.outbound import OutboundBlocked, OutboundCall, OutboundClie
 from cluster.network.received_text import sanitize_text
 from cluster.providers.agent_discovery import AgentDiscovery
 from cluster.providers.provider import Leadership, is_due_for_renewal
-from cluster.providers.role_profiles import RoleProfile, resolve_profile
+from cluster.providers.role_profiles import RoleProfile, resolve_role_profile
 from cluster.providers.task_pool import TaskPool
-from cluster.providers.watchlist import Watchlist
-from cluster.providers.whoosh_settings import PREFIX, WhooshSettings, council_address, parse_base_url, project_name
+from cluster.providers.watchlist import ProjectWatchlist
+from cluster.providers.whoosh_settings import (
+    WHOOSH_PRINCIPAL_PREFIX,
+    WhooshSettings,
+    format_council_address,
+    get_project_name,
+    parse_base_url,
+)
 from cluster.runtime.exits import Redactor
 from cluster.runtime.randomness import Entropy
 from swoosh import limits, quorum
@@ -43,7 +49,7 @@ from swoosh.machine import Applied
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import FactAccepted, Refused
 from swoosh.reducer import explain_closed_gate
-from swoosh.regions.council import build_poll, list_claimable_roles
+from swoosh.regions.council import build_council_poll, list_claimable_roles
 from swoosh.state import Project, ProjectRegions
 
 POLL_SECONDS = 0.25
@@ -52,26 +58,31 @@ TIMEOUT_SECONDS = 5.0
 OFFERS_PER_POLL, RENEWALS_PER_POLL = 32, 16
 """At most this many requests start in each poll. With the timeout, this also bounds the number of open requests. A
 shared limit on open requests would let agents that hang use it up."""
-OPEN_PER_AGENT = 16
+OPEN_REQUESTS_PER_AGENT_MAX = 16
 HEALTH_CHECKS_PER_LIFETIME = 20
-"""The lifetime of a fact divided by this is the interval between health checks. Checks are only made in the last third
-of the lifetime, which leaves enough of them for a response to get lost."""
-CLAIMED = "COUNCIL_ROLE_CLAIMED"
+"""The interval between two health checks of an agent is the lifetime of the agent's fact divided by this number.
+
+Checks are made only in the last third of the lifetime, which still leaves enough checks to tolerate a lost response.
+"""
+ROLE_CLAIMED_TRANSITION = "COUNCIL_ROLE_CLAIMED"
 OPPORTUNITY, HEALTH = "/api/v1/opportunities/council", "/health"
 
-_JSON = {"Content-Type": "application/json", "Accept": "application/json"}
+_JSON_HEADERS = {"Content-Type": "application/json", "Accept": "application/json"}
 _log = structlog.get_logger(__name__)
 
 
 class AgentRequest(NamedTuple):
-    """A request to an agent. ``run`` sends it, and returns the seconds until it is due again."""
+    """Describes a recurring request from the leader to an agent.
+
+    ``run`` sends the request, and returns the seconds until it is due again.
+    """
 
     agent: str
     run: Callable[[], Awaitable[float]]
 
 
 class FormingCouncil(NamedTuple):
-    """A council that is being formed, and its open roles."""
+    """Describes a council that is being formed. ``roles`` lists its open roles."""
 
     project: Project
     regions: ProjectRegions
@@ -79,7 +90,7 @@ class FormingCouncil(NamedTuple):
 
     @property
     def election(self) -> int:
-        """The number of this election in the project."""
+        """Return the number of the council's current election within its project."""
         return self.regions.council.election
 
     def is_past_deadline(self, now_ms: int) -> bool:
@@ -89,20 +100,23 @@ class FormingCouncil(NamedTuple):
 
 
 class AgentInviter:
-    """The provider that invites agents to the councils of all projects, and renews the facts of healthy agents."""
+    """Invites agents to the councils of all projects, and renews the facts of healthy agents.
+
+    It runs as a provider on the leader.
+    """
 
     name = "agents"
 
     def __init__(self, whoosh: WhooshSettings, outside: OutboundClient, entropy: Entropy, redact: Redactor) -> None:
         """Create the provider. ``redact`` removes secrets from the offers that it sends."""
         self._whoosh, self._outside, self._entropy, self._redact = whoosh, outside, entropy, redact
-        self._reset()
+        self._reset_for_new_term()
         self.problem: str | None = None
         self.counts: Counter[str] = Counter()
 
-    def _reset(self) -> None:
+    def _reset_for_new_term(self) -> None:
         """Forget everything from an earlier term, because a new leader may rely only on committed state."""
-        self._watched = Watchlist()
+        self._watched = ProjectWatchlist()
         self._previous_facts: MerkleMap[StoredFact] = MerkleMap()
         self._agent_facts: dict[str, StoredFact] = {}
         self._errors: dict[str, str] = {}
@@ -114,7 +128,7 @@ class AgentInviter:
         """Send offers to agents and renew their facts, until cancelled."""
         pool, lookups = (TaskPool(leadership.clock, self._entropy, concurrency=math.inf) for _ in range(2))
         discovery = AgentDiscovery(self._whoosh.discover, self._outside)
-        self._reset()
+        self._reset_for_new_term()
         self._watched.mark_active(leadership.machine.project_ids())
         leadership.on_applied.append(self._on_applied)
         try:
@@ -177,12 +191,12 @@ class AgentInviter:
     def _plan_renewals(
         self, leadership: Leadership, live_agents: list[StoredFact]
     ) -> Iterator[tuple[str, AgentRequest]]:
-        """Yield a named health check for each agent whose fact expires soon.
+        """Yield a health check for each agent whose fact expires soon, paired with the check's name in the task pool.
 
         Agents that have a key of their own are left out, because they renew their facts themselves.
         """
         for fact in live_agents:
-            if fact.subject.startswith(PREFIX) and is_due_for_renewal(fact, leadership.now_ms):
+            if fact.subject.startswith(WHOOSH_PRINCIPAL_PREFIX) and is_due_for_renewal(fact, leadership.now_ms):
                 yield (
                     f"health of {fact.subject}",
                     AgentRequest(fact.subject, partial(self._renew_if_healthy, leadership, fact.subject)),
@@ -212,7 +226,9 @@ class AgentInviter:
             _log.warning("the time to form a council is over, and nobody is asked any more", **fields)
 
     def _plan_offers(self, forming: FormingCouncil, endpoints: Mapping[str, str]) -> Iterator[tuple[str, AgentRequest]]:
-        """Yield a named request for each agent that offers it the council's open roles.
+        """Yield, for each agent in ``endpoints``, a request that offers the agent the council's open roles.
+
+        Each request is paired with its name in the task pool.
 
         The name contains the project, election, agent and endpoint, so a change of any of them causes a new offer at
         once.
@@ -225,7 +241,7 @@ class AgentInviter:
 
     async def _send_offer(self, forming: FormingCouncil, agent: str, endpoint: str) -> float:
         """Send an agent the offer to join a council. Return the seconds until the offer is repeated."""
-        offer, _ = self._redact(build_opportunity(forming, self._whoosh.profiles))
+        offer, _ = self._redact(build_council_offer(forming, self._whoosh.profiles))
         await self._send_request(agent, "POST", endpoint, OPPORTUNITY, msgspec.json.encode(offer), forming.project.id)
         return self._whoosh.rebroadcast_seconds
 
@@ -247,7 +263,7 @@ class AgentInviter:
         base = parse_base_url(endpoint)
         if base is None:
             return self._record_failure(agent, "blocked", f"its endpoint {endpoint[:120]!r} is not http(s)://host:port")
-        call = OutboundCall(self.name, method, base + path, body, _JSON, project, TIMEOUT_SECONDS)
+        call = OutboundCall(self.name, method, base + path, body, _JSON_HEADERS, project, TIMEOUT_SECONDS)
         try:
             reply = await self._outside.request(call)
         except RemoteSystemBusy:  # it answered, so it is running
@@ -287,14 +303,21 @@ def _start_requests(pool: TaskPool, requests: Mapping[str, AgentRequest], limit:
     """Start up to ``limit`` of the requests that are due. Skip agents that have too many open requests."""
     open_counts = Counter(requests[name].agent for name in pool.running if name in requests)
     for name in islice(
-        (name for name in pool.select_due(requests) if open_counts[requests[name].agent] < OPEN_PER_AGENT), limit
+        (
+            name
+            for name in pool.select_due_tasks(requests)
+            if open_counts[requests[name].agent] < OPEN_REQUESTS_PER_AGENT_MAX
+        ),
+        limit,
     ):
         open_counts[requests[name].agent] += 1
         pool.start_if_due(name, requests[name].run)
 
 
 def _summarize_errors(errors: Mapping[str, str]) -> str:
-    """Return one line for `/health`, with the error of the first agent by name and the number of other errors."""
+    """Summarise the ``errors`` of agents in one line for `/health`, which gives the error of the alphabetically
+    first agent and the number of other errors.
+    """
     if not errors:
         return ""
     first, more = min(errors), len(errors) - 1
@@ -304,16 +327,17 @@ def _summarize_errors(errors: Mapping[str, str]) -> str:
 def find_forming_council(leadership: Leadership, project_id: str) -> FormingCouncil | None:
     """Return the council that the cluster is forming for a project.
 
-    Return None if there is no such council, if it works on the board, or if its roles cannot be claimed now.
+    Return None if there is no such council, if the council takes its work from the task board, or if its roles cannot
+    be claimed now.
     """
     project = leadership.machine.project(project_id)
     regions = None if project is None else project.regions
     if project is None or not isinstance(regions, ProjectRegions):
         return None
-    council, gates = regions.council, leadership.machine.chart.project.transitions[CLAIMED].gates
+    council, gates = regions.council, leadership.machine.chart.project.transitions[ROLE_CLAIMED_TRANSITION].gates
     if council.phase != "ELECT" or council.formation is None or council.board:
         return None
-    approval_poll = build_poll(
+    approval_poll = build_council_poll(
         project_id, council, quorum.APPROVE_MOTION, leadership.registry.cluster.identities.entries.get
     )
     if isinstance(approval_poll, Refused) or any(explain_closed_gate(gate.closed_while, project) for gate in gates):
@@ -324,26 +348,28 @@ def find_forming_council(leadership: Leadership, project_id: str) -> FormingCoun
     )
 
 
-def build_opportunity(forming: FormingCouncil, profiles: Mapping[str, RoleProfile]) -> dict[str, Any]:
-    """Build the message that invites agents to a council, in WHOOSH's format.
+def build_council_offer(forming: FormingCouncil, profiles: Mapping[str, RoleProfile]) -> dict[str, Any]:
+    """Build the message that invites agents to a council, which WHOOSH calls an opportunity.
 
-    ``core_roles`` lists all roles that must be filled, ``metadata.open_roles`` those that are still open. If the
-    formation has no end, the deadline is the latest possible time.
+    ``core_roles`` lists all roles that must be filled, and ``metadata.open_roles`` lists the roles that are still open.
+    If forming the council has no deadline, the message gives the latest possible time.
     """
     meta, council = forming.regions.meta, forming.regions.council
     assert council.formation is not None, "only such councils are formed"
 
     def describe_roles(names: tuple[str, ...], *, required: bool) -> list[dict[str, Any]]:
-        return [resolve_profile(forming.regions, name, profiles).to_offer_fields(required=required) for name in names]
+        return [
+            resolve_role_profile(forming.regions, name, profiles).to_offer_fields(required=required) for name in names
+        ]
 
     return {
         "council_id": forming.project.id,
-        "project_name": project_name(forming.project.id, forming.regions),
+        "project_name": get_project_name(forming.project.id, forming.regions),
         "repository": meta.repository,
         "project_brief": meta.brief,
         "core_roles": describe_roles(council.planned_roles, required=True),
         "optional_roles": describe_roles(council.formation.optional_roles, required=False),
-        "ucxl_address": council_address(forming.project.id),
+        "ucxl_address": format_council_address(forming.project.id),
         "formation_deadline": format_timestamp(council.formation.until_ms or limits.HLC_MS_MAX),
         "created_at": format_timestamp(HLC.parse(meta.created_hlc).ms),
         "metadata": {"election": council.election, "open_roles": list(forming.roles)},

@@ -1,4 +1,6 @@
-"""The `[archive]` table of `swoosh.toml`, and the provider with which the leader writes to the archive's folder."""
+"""Defines the `[archive]` table of `swoosh.toml`, and the provider with which the leader writes to the archive's
+folder.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +15,16 @@ from cluster.runtime.clock import Clock
 from cluster.runtime.section import NamedFile
 from cluster.storage.archive import ArchiveFile, ArchiveFolder
 
-PROBE_SECONDS = 30.0
-HANGING_SECONDS = 30.0
+FOLDER_CHECK_INTERVAL_SECONDS = 30.0
+FOLDER_UNRESPONSIVE_SECONDS = 30.0
 
 _log = structlog.get_logger(__name__)
 
 
 class Archiver:
-    """Writes files to the archive.
+    """Writes records and tasks to the archive's folder before they are removed from the store.
 
-    It runs as a provider, so that a missing folder is reported long before a retention period ends.
+    The archiver runs as a provider, so that a missing folder is reported long before a retention period ends.
     """
 
     name = "archive"
@@ -35,13 +37,14 @@ class Archiver:
     async def run(self, leadership: Leadership) -> None:
         """Check regularly that the archive's folder exists, until cancelled.
 
-        After a failed write the checks pause, because they cannot show that a full disk has room again.
+        The checks pause after a failed write until a write succeeds, because they cannot show that a full disk has room
+        again.
         """
         self._has_failed_to_write = False
         while True:
             if not self._has_failed_to_write:
                 await self._try_operation(self._folder.prepare(self._cluster_id), leadership.clock)
-            await leadership.clock.sleep(PROBE_SECONDS)
+            await leadership.clock.sleep(FOLDER_CHECK_INTERVAL_SECONDS)
 
     async def write(self, file: ArchiveFile, clock: Clock) -> bool:
         """Write a file to the archive. Return whether it is on disk; if not, ``problem`` says why."""
@@ -50,7 +53,9 @@ class Archiver:
         return is_written
 
     async def _try_operation(self, operation: Awaitable[None], clock: Clock) -> bool:
-        hanging = clock.call_later(HANGING_SECONDS, lambda: self._set_problem(f"{self._path} does not answer"))
+        hanging = clock.call_later(
+            FOLDER_UNRESPONSIVE_SECONDS, lambda: self._set_problem(f"{self._path} does not answer")
+        )
         try:
             await operation
         except FileNotFoundError:
@@ -70,7 +75,10 @@ class Archiver:
 
 
 class ArchiveSettings(SystemSettings, frozen=True):
-    """Where records and tasks are archived before retention removes them. Whichever node leads writes there."""
+    """Says where records and tasks are archived before they are removed after the retention period.
+
+    The current leader writes to the archive.
+    """
 
     path: NamedFile = ""
     """An existing folder that all nodes share, on another disk than their stores, such as a network file system."""

@@ -1,10 +1,10 @@
-"""BACKBEAT: records the newest beat and the newest bar report, and publishes the cluster's status once per beat.
+"""Connects to BACKBEAT, the shared clock of CHORUS: records the newest beat and the newest bar report, and publishes
+the cluster's status once per beat.
 
-Frames may arrive late, twice, out of order, in bursts, from another cluster, or not at all. One rule decides which are
-recorded. It compares only with what is already recorded, so a new leader decides as the old one did:
-
-    A frame is recorded if its phase has not ended and it is later (by beat, then phase) than the recorded one.
-    An earlier frame is recorded once the recorded one has expired, because Pulse, the sender, has then restarted.
+Beat frames may arrive late, twice, out of order, in bursts, from another cluster, or not at all. One rule decides which
+frames are recorded. It compares only with what is already recorded, so a new leader decides as the old leader did. A
+frame is recorded if its phase has not ended and it is later (by beat, then phase) than the recorded frame. An earlier
+frame is recorded once the recorded frame has expired, because Pulse, the sender, has then restarted.
 
 A frame expires after `beat_stale_after_beats` beats, at the frame's own tempo. While a log entry is in flight, only the
 newest frame is kept, so there is at most one fact per frame and never a queue. Bar reports follow the same rule,
@@ -13,8 +13,8 @@ compared by their last beat, and expire like frames.
 Nothing is sent without a valid license. An open connection answers pings, so it is closed shortly before the license's
 grace period ends, and opened again when the license allows it.
 
-Without beats there is no window. BACKBEAT's own SDK then continues with invented beats, but a window that only this
-cluster sees would be useless.
+Without beats, the cluster has no open window. BACKBEAT's own SDK continues with invented beats in that case, but a
+window that only this cluster sees would be useless.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ import structlog
 from cluster.network.outbound import OutboundBlocked, OutboundGateway, UnreachableError, extract_host_and_port
 from cluster.providers import beats
 from cluster.providers.beats import (
-    AGENT_NAME,
-    CLUSTER_NAME,
-    PHASES,
+    AGENT_NAME_PATTERN,
+    BEAT_PHASES,
+    CLUSTER_NAME_PATTERN,
     BarReport,
     BeatFrame,
     LegacyBeatMessage,
@@ -52,23 +52,32 @@ from swoosh.facts import StoredFact
 from swoosh.outcome import FactAccepted
 from swoosh.regions.license import explain_lapsed_license
 from swoosh.state import Project, ProjectRegions
-from swoosh.windows import BEAT_SUBJECT
+from swoosh.windows import BEAT_FACT_SUBJECT
 
 POLL_SECONDS = 0.1
-"""How often the license gate and the connection are checked."""
+"""The license and the connection to the BACKBEAT broker are checked at this interval."""
 CLOSE_AHEAD_SECONDS = 0.5
-"""An open connection is closed this long before the license's grace period ends."""
-CONNECTING_SECONDS = 15.0
-"""No connection is started if the grace period ends sooner than this: connecting may take as long."""
+"""An open connection to the BACKBEAT broker is closed this many seconds before the license's grace period ends."""
+CONNECT_SECONDS_MAX = 15.0
+"""Connecting to the broker may take this many seconds.
+
+So no connection is started if the license's grace period ends sooner.
+"""
 RECONNECT_SECONDS = 2.0
-PACE_SECONDS = 0.02
-"""The pause between two recorded frames, so that a fast sender cannot fill the log. It equals the shortest possible
-phase, which is a third of a beat at 1,000 BPM."""
-FIRST_TEMPO_MBPM = 1_000
-"""The tempo while no frame is recorded: Pulse's default, 1 BPM."""
+FRAME_PAUSE_SECONDS = 0.02
+"""The provider pauses for this many seconds between two recorded beat frames, so that a fast sender cannot fill the
+log.
+
+The pause equals the shortest possible phase, which is a third of a beat at 1,000 BPM.
+"""
+DEFAULT_TEMPO_MBPM = 1_000
+"""This tempo, in thousandths of a beat per minute, is assumed while no beat frame is recorded.
+
+It is the default of Pulse, the service that sends the beats.
+"""
 MS_PER_BEAT_AT_1_MBPM = 60_000 * 1_000
 PROJECTS_BETWEEN_PAUSES = 64
-DROPPED = ("late", "repeated", "backward", "foreign", "legacy", "malformed", "refused")
+MESSAGE_DROP_REASONS = ("late", "repeated", "backward", "foreign", "legacy", "malformed", "refused")
 _ACTIVITY_OF_PHASE = {"PLAN": "planning", "WORK": "executing", "REVIEW": "reviewing", "REVERB": "completed"}
 ACTIVITIES = (*_ACTIVITY_OF_PHASE.values(), "blocked")
 _log = structlog.get_logger(__name__)
@@ -118,9 +127,9 @@ class BackbeatSettings(SystemSettings, frozen=True):
                 yield "backbeat.url: put names and passwords into the file that backbeat.credentials names"
             elif not _is_nats_url(url):
                 yield f"backbeat.url: expected nats://host:port or tls://host:port, got {url[:80]!r}"
-        if not re.fullmatch(CLUSTER_NAME, self.cluster):
+        if not re.fullmatch(CLUSTER_NAME_PATTERN, self.cluster):
             yield f"backbeat.cluster: expected the cluster_id of the beats, got {self.cluster[:80]!r}"
-        if self.agent and not re.fullmatch(AGENT_NAME, self.agent):
+        if self.agent and not re.fullmatch(AGENT_NAME_PATTERN, self.agent):
             yield f"backbeat.agent: expected 1 to 128 letters, digits, _ : or -, got {self.agent[:80]!r}"
 
     def expand_subject(self, template: str) -> str:
@@ -130,7 +139,7 @@ class BackbeatSettings(SystemSettings, frozen=True):
     def create_providers(self, host: ProviderContext) -> Iterator[Provider]:
         if not self.url:
             return
-        from cluster.providers.nats import Nats
+        from cluster.providers.nats import NatsBroker
 
         access = BrokerAccess(
             login=self.credentials,
@@ -140,7 +149,7 @@ class BackbeatSettings(SystemSettings, frozen=True):
             handshake_first=self.handshake_first,
         )
         settings = msgspec.structs.replace(self, agent=self.agent or host.cluster_id)
-        yield Backbeat(settings, Nats(access), host.outside, host.entropy)
+        yield BackbeatProvider(settings, NatsBroker(access), host.outside, host.entropy)
 
 
 def _is_nats_url(url: str) -> bool:
@@ -151,8 +160,8 @@ def _is_nats_url(url: str) -> bool:
         return False
 
 
-class Backbeat:
-    """The provider that records BACKBEAT's beats and bar reports as facts, and publishes the cluster's status."""
+class BackbeatProvider:
+    """Records BACKBEAT's beats and bar reports as facts, and publishes the cluster's status once per beat."""
 
     name = "backbeat"
 
@@ -177,7 +186,7 @@ class Backbeat:
             OutboundBlocked: the license or the outbound rules forbid the traffic.
             UnreachableError: the connection could not be opened, or was lost.
         """
-        self._require_permission(leadership, url, CONNECTING_SECONDS)
+        self._require_permission(leadership, url, CONNECT_SECONDS_MAX)
         inbox = _BeatInbox(self._settings.cluster, self.counts)
         settings = self._settings
         subjects = (settings.expand_subject(settings.beat_subject), settings.expand_subject(settings.report_subject))
@@ -196,10 +205,8 @@ class Backbeat:
             await connection.close()
 
     def _require_permission(self, leadership: Leadership, url: str, ahead_s: float) -> None:
-        """Check that traffic to the broker is permitted now and for the next ``ahead_s`` seconds.
-
-        Raises:
-            OutboundBlocked: the license or the outbound rules forbid the traffic.
+        """Raise ``OutboundBlocked`` unless the license and the outbound rules permit traffic to the broker at
+        ``url``, both now and for the next ``ahead_s`` seconds.
         """
         self._outside.permit("backbeat", url)
         registry = leadership.registry
@@ -212,10 +219,12 @@ class Backbeat:
             raise OutboundBlocked(f"backbeat: within {ahead_s:g} s, {reason}")
 
     def _describe_missing_beats(self, leadership: Leadership, url: str) -> str | None:
-        recorded = leadership.registry.fact("beat", BEAT_SUBJECT)
+        recorded = leadership.registry.fact("beat", BEAT_FACT_SUBJECT)
         if recorded is not None and not _is_expired(recorded, leadership.now_ms):
             return None
-        dropped = ", ".join(f"{count} {what}" for what, count in sorted(self.counts.items()) if what in DROPPED)
+        dropped = ", ".join(
+            f"{count} {what}" for what, count in sorted(self.counts.items()) if what in MESSAGE_DROP_REASONS
+        )
         detail = f"; dropped so far: {dropped}" if dropped else ""
         return (
             f"connected to {extract_host_and_port(url)}, "
@@ -232,17 +241,19 @@ class Backbeat:
     async def _relay_messages(
         self, leadership: Leadership, url: str, connection: BrokerConnection, inbox: _BeatInbox
     ) -> None:
-        """Record the frames and reports that arrive, and answer each beat with a status claim."""
+        """Record the beat frames and bar reports that arrive in ``inbox`` as facts, and publish the cluster's
+        status once for each beat.
+        """
         claimed = None
         while True:
-            await leadership.clock.sleep(PACE_SECONDS)
+            await leadership.clock.sleep(FRAME_PAUSE_SECONDS)
             frame, report = await inbox.take_newest()
             if report is not None:
                 await self._record_fact(
-                    leadership, "bar_report", report.to_fact_body(), _fact_lifetime_ms(leadership, None)
+                    leadership, "bar_report", report.to_fact_body(), _compute_fact_lifetime_ms(leadership, None)
                 )
             if frame is None or not await self._record_fact(
-                leadership, "beat", frame.to_fact_body(), _fact_lifetime_ms(leadership, frame)
+                leadership, "beat", frame.to_fact_body(), _compute_fact_lifetime_ms(leadership, frame)
             ):
                 continue
             if frame.beat_index != claimed:
@@ -256,13 +267,13 @@ class Backbeat:
     async def _record_fact(
         self, leadership: Leadership, kind: str, body: facts.BeatFact | facts.BarReportFact, lives_ms: int
     ) -> bool:
-        recorded, now_ms = leadership.registry.fact(kind, BEAT_SUBJECT), leadership.now_ms
+        recorded, now_ms = leadership.registry.fact(kind, BEAT_FACT_SUBJECT), leadership.now_ms
         reason = find_drop_reason(body, recorded, now_ms)
         if reason is not None:
             self.counts[reason] += 1
             return False
         self.counts["missing"] += count_missed_beats(body, recorded, now_ms)
-        fact = leadership.sign_fact(kind, BEAT_SUBJECT, msgspec.to_builtins(body), lives_ms=lives_ms)
+        fact = leadership.sign_fact(kind, BEAT_FACT_SUBJECT, msgspec.to_builtins(body), lives_ms=lives_ms)
         (answer,) = await leadership.submit([fact])
         self.counts[kind if isinstance(answer, FactAccepted) else "refused"] += 1
         if not isinstance(answer, FactAccepted):
@@ -288,9 +299,12 @@ class _BeatInbox:
         self._logged_kinds: set[str] = set()
 
     def receive(self, data: bytes) -> None:
-        """Receive a message. Never raises: unusable messages are counted, and the first of each kind is logged."""
+        """Decode a BACKBEAT message, and keep it if it is the newest of its kind.
+
+        This method never raises. Unusable messages are counted, and the first unusable message of each kind is logged.
+        """
         try:
-            message = beats.decode(data)
+            message = beats.decode_backbeat_message(data)
         except LegacyBeatMessage as error:
             self._drop_message("legacy", error.reason)
         except Malformed as error:
@@ -308,7 +322,7 @@ class _BeatInbox:
             self._frame = message
         else:
             self._counts["collapsed"] += 1
-            self._frame = max(self._frame, message, key=beat_position)
+            self._frame = max(self._frame, message, key=compute_beat_sort_key)
         if self._arrival is not None and not self._arrival.done():
             self._arrival.set_result(None)
 
@@ -331,11 +345,11 @@ class _BeatInbox:
 # --- deciding which messages are recorded -----------------------------------------------------------------------------
 
 
-def beat_position(message: BeatFrame | facts.BeatFact | BarReport | facts.BarReportFact) -> tuple[int, int]:
+def compute_beat_sort_key(message: BeatFrame | facts.BeatFact | BarReport | facts.BarReportFact) -> tuple[int, int]:
     """Return a key that orders frames by beat and phase, and bar reports by their last beat."""
     if isinstance(message, BeatFrame | facts.BeatFact):
         rank = (
-            PHASES.index(message.phase) if message.phase in PHASES else -1
+            BEAT_PHASES.index(message.phase) if message.phase in BEAT_PHASES else -1
         )  # the phases of other providers are not checked
         return message.beat_index, rank
     return message.to_beat, 0
@@ -352,10 +366,10 @@ def find_drop_reason(
         return "late"
     if recorded is None or _is_expired(recorded, now_ms):
         return None
-    last = beat_position(msgspec.convert(recorded.body, type(body)))
-    if beat_position(body) > last:
+    last = compute_beat_sort_key(msgspec.convert(recorded.body, type(body)))
+    if compute_beat_sort_key(body) > last:
         return None
-    return "repeated" if beat_position(body) == last else "backward"
+    return "repeated" if compute_beat_sort_key(body) == last else "backward"
 
 
 def count_missed_beats(body: facts.BeatFact | facts.BarReportFact, recorded: StoredFact | None, now_ms: int) -> int:
@@ -369,17 +383,18 @@ def _is_expired(recorded: StoredFact, now_ms: int) -> bool:
     return recorded.expires_at <= now_ms
 
 
-def _fact_lifetime_ms(leadership: Leadership, frame: BeatFrame | None) -> int:
-    """Return how long a beat or bar report stays valid, which is `beat_stale_after_beats` beats.
+def _compute_fact_lifetime_ms(leadership: Leadership, frame: BeatFrame | None) -> int:
+    """Return the milliseconds for which a beat or bar report stays valid, which is the duration of
+    `beat_stale_after_beats` beats.
 
-    The tempo is that of ``frame``, or that of the newest recorded frame if ``frame`` is None.
+    The tempo is taken from ``frame``, or from the newest recorded frame if ``frame`` is None.
     """
     registry = leadership.registry
-    recorded = registry.fact("beat", BEAT_SUBJECT)
+    recorded = registry.fact("beat", BEAT_FACT_SUBJECT)
     if frame is not None:
         tempo_mbpm = frame.to_fact_body().tempo_mbpm
     else:
-        tempo_mbpm = FIRST_TEMPO_MBPM if recorded is None else int(recorded.body["tempo_mbpm"])
+        tempo_mbpm = DEFAULT_TEMPO_MBPM if recorded is None else int(recorded.body["tempo_mbpm"])
     return int(registry.setting("beat_stale_after_beats")) * MS_PER_BEAT_AT_1_MBPM // max(tempo_mbpm, 1)
 
 
@@ -387,11 +402,11 @@ def _fact_lifetime_ms(leadership: Leadership, frame: BeatFrame | None) -> int:
 
 
 def build_status_claim(tally: Mapping[str, int], frame: BeatFrame, agent: str, principal: str) -> StatusClaim:
-    """Build the status that the cluster publishes for a beat.
+    """Build the status that the cluster publishes to BACKBEAT for the beat in ``frame``.
 
-    Its state is the most frequent activity among the projects in execution, and its notes have all counts. Its clock
-    value follows the frame's, as that of a response would. The wall part of that value, 16 bits whose meaning is not
-    documented, is copied.
+    ``tally`` counts the projects by activity. The status's state is the most frequent activity among the projects in
+    execution, and its notes list all counts. Its hybrid logical clock value directly follows the frame's value. The
+    wall-clock part of that value, 16 bits whose meaning is not documented, is copied from the frame.
     """
     busy = [activity for activity in ACTIVITIES if tally.get(activity)]
     main_activity = max(busy, key=lambda activity: tally[activity]) if busy else "idle"
@@ -411,13 +426,13 @@ async def _count_activities(leadership: Leadership) -> Counter[str]:
     for number, project_id in enumerate(leadership.machine.project_ids(), 1):
         project = leadership.machine.project(project_id)
         if project is not None and isinstance(project.regions, ProjectRegions):
-            tally[_project_activity(project, project.regions)] += 1
+            tally[_derive_project_activity(project, project.regions)] += 1
         if number % PROJECTS_BETWEEN_PAUSES == 0:
             await leadership.clock.sleep(0)  # let callers go first
     return tally
 
 
-def _project_activity(project: Project, regions: ProjectRegions) -> str:
+def _derive_project_activity(project: Project, regions: ProjectRegions) -> str:
     if regions.lifecycle.phase != "EXECUTION":
         return "idle"
     control = state.derive_control_flags(regions)

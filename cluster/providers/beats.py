@@ -1,10 +1,11 @@
-"""The messages of BACKBEAT: INT-A BeatFrame, INT-B StatusClaim and INT-C BarReport, as their schemas define them.
+"""Defines the messages of BACKBEAT as their schemas do: INT-A BeatFrame, INT-B StatusClaim and INT-C BarReport.
 
-A frame, and an issue in a report, may not have members that the schema does not name. A report may, since its schema
-names more than is known here. Everything the schema accepts is accepted, except numbers that a fact cannot hold (|n| >
-2^53 - 1). The bodies of `facts` hold integers only: tempo in thousandths of a beat per minute, times in milliseconds.
+A frame, and an issue in a report, may not have fields that the schema does not name. A report may have further fields,
+since its schema names more fields than this module defines. Everything that the schema accepts is accepted, except
+numbers that a fact cannot hold (above 2^53 - 1 in magnitude). The bodies of facts hold integers only, so tempo is in
+thousandths of a beat per minute, and times are in milliseconds.
 
-This module only defines the messages. `backbeat` decides what to do with one that is new, old or from another cluster.
+The module `backbeat` decides what to do with a message that is new, old or from another cluster.
 """
 
 from __future__ import annotations
@@ -21,15 +22,15 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.limits import INTEGER_MAX
 
 MESSAGE_BYTES_MAX = 64 * 1024
-PHASES = ("plan", "execute", "review")
-"""The phases of a beat, in order."""
+BEAT_PHASES = ("plan", "execute", "review")
+"""Lists the phases of a BACKBEAT beat, in order."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 
 # `\Z`, because `$` would accept a line feed at the end.
-CLUSTER_NAME = r"^[a-zA-Z0-9_-]{1,64}\Z"
-AGENT_NAME = r"^[a-zA-Z0-9_:-]{1,128}\Z"
-Index = Annotated[int, Meta(ge=0, le=INTEGER_MAX)]
+CLUSTER_NAME_PATTERN = r"^[a-zA-Z0-9_-]{1,64}\Z"
+AGENT_NAME_PATTERN = r"^[a-zA-Z0-9_:-]{1,128}\Z"
+BeatIndex = Annotated[int, Meta(ge=0, le=INTEGER_MAX)]
 Count = Annotated[int, Meta(ge=0, le=INTEGER_MAX)]
 Hlc = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{4}(:[0-9a-fA-F]{4}){2}\Z")]
 WindowId = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{32}\Z")]
@@ -38,10 +39,13 @@ WindowId = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{32}\Z")]
 class BeatFrame(
     Struct, frozen=True, forbid_unknown_fields=True, kw_only=True, tag_field="type", tag="backbeat.beatframe.v1"
 ):
-    """The message that Pulse sends at each beat (INT-A). ``deadline_at`` ends the phase, not the beat."""
+    """Holds the message that BACKBEAT's Pulse service sends at each beat (INT-A).
 
-    cluster_id: Annotated[str, Meta(pattern=CLUSTER_NAME)]
-    beat_index: Index
+    ``deadline_at`` is the end of the current phase, and not of the whole beat.
+    """
+
+    cluster_id: Annotated[str, Meta(pattern=CLUSTER_NAME_PATTERN)]
+    beat_index: BeatIndex
     downbeat: bool
     phase: str
     hlc: Hlc
@@ -51,8 +55,8 @@ class BeatFrame(
     metadata: dict[str, Any] = {}
 
     def __post_init__(self) -> None:
-        if self.phase not in PHASES:
-            raise ValueError(f"phase: expected one of {', '.join(PHASES)}, got {self.phase[:20]!r}")
+        if self.phase not in BEAT_PHASES:
+            raise ValueError(f"phase: expected one of {', '.join(BEAT_PHASES)}, got {self.phase[:20]!r}")
         if not math.isclose(self.tempo_bpm * 10, round(self.tempo_bpm * 10), rel_tol=0, abs_tol=1e-9):
             raise ValueError(f"tempo_bpm: expected a multiple of 0.1, got {self.tempo_bpm!r}")
 
@@ -70,7 +74,7 @@ class BeatFrame(
 
 
 class BarIssue(Struct, frozen=True, forbid_unknown_fields=True):
-    """A kind of problem in a bar, and how often it occurred."""
+    """Describes one kind of problem in a BACKBEAT bar, which is a group of beats, and counts how often it occurred."""
 
     severity: str
     category: str
@@ -78,14 +82,14 @@ class BarIssue(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class BarReport(Struct, frozen=True, kw_only=True, tag_field="type", tag="backbeat.barreport.v1"):
-    """The report about a finished bar that the Reverb service sends (INT-C).
+    """Holds the report that BACKBEAT's Reverb service sends about a finished bar, which is a group of beats (INT-C).
 
     The bar includes both ``from_beat`` and ``to_beat``.
     """
 
     window_id: WindowId
-    from_beat: Index
-    to_beat: Index
+    from_beat: BeatIndex
+    to_beat: BeatIndex
     agents_reporting: Count
     on_time_reviews: Count
     help_promises_fulfilled: Count
@@ -114,40 +118,42 @@ class BarReport(Struct, frozen=True, kw_only=True, tag_field="type", tag="backbe
 class StatusClaim(
     Struct, frozen=True, forbid_unknown_fields=True, kw_only=True, tag_field="type", tag="backbeat.statusclaim.v1"
 ):
-    """The status that an agent publishes at each beat (INT-B). Only the fields that SWOOSH fills in are defined."""
+    """Holds the status that an agent publishes to BACKBEAT at each beat (INT-B).
 
-    agent_id: Annotated[str, Meta(pattern=AGENT_NAME)]
-    beat_index: Index
+    Only the fields that SWOOSH fills in are defined.
+    """
+
+    agent_id: Annotated[str, Meta(pattern=AGENT_NAME_PATTERN)]
+    beat_index: BeatIndex
     state: str  # idle | planning | executing | reviewing | completed | failed | blocked | helping
     notes: Annotated[str, Meta(max_length=256)]
     hlc: Hlc
 
 
 class LegacyBeatMessage(Malformed):
-    """Raised for a message in the old ``{bar, beat}`` format, which BACKBEAT used before its BeatFrame schema."""
+    """Signals that a message has the old ``{bar, beat}`` format, which BACKBEAT used before its BeatFrame schema."""
 
 
 _decoder: msgspec.json.Decoder[BeatFrame | BarReport] = msgspec.json.Decoder(BeatFrame | BarReport)
 
 
-def decode(data: bytes) -> BeatFrame | BarReport:
+def decode_backbeat_message(data: bytes) -> BeatFrame | BarReport:
     """Decode a BACKBEAT message, which is either a beat frame or a bar report.
 
-    Raises:
-        Malformed: the message is neither of these, or does not match its schema; the reason names the field.
-        LegacyBeatMessage: the message has the old ``{bar, beat}`` format.
+    Raise ``LegacyBeatMessage`` if the message has the old ``{bar, beat}`` format. Raise ``Malformed``, naming the
+    field, if the message has another type or does not match its schema.
     """
     if len(data) > MESSAGE_BYTES_MAX:
         raise Malformed(f"backbeat: {len(data)} bytes; at most {MESSAGE_BYTES_MAX} are read")
     try:
         return _decoder.decode(data)
     except DECODE_OR_DEPTH_ERRORS as error:
-        if _is_legacy(data):
+        if _has_legacy_format(data):
             raise LegacyBeatMessage("backbeat: a {bar, beat} message from before INT-A") from None
         raise Malformed(f"backbeat: {error}") from None
 
 
-def _is_legacy(data: bytes) -> bool:
+def _has_legacy_format(data: bytes) -> bool:
     try:
         document = msgspec.json.decode(data)
     except DECODE_OR_DEPTH_ERRORS:

@@ -1,4 +1,6 @@
-"""BUBBLE: sends every Decision Record of every project (Brief §9), with links to related records."""
+"""Sends every Decision Record of every project to the outside system BUBBLE (Brief §9), with links to related
+records.
+"""
 
 from __future__ import annotations
 
@@ -20,18 +22,19 @@ class DecisionRecordSource(RecordSource):
     field_names = DecisionRecord.__struct_fields__
     text_fields = ("evidence", "guards", "idem_key", "justification", "on_behalf_of", "window_id")
 
-    def count_after(self, project: str, after: int) -> int:
+    def count_records_after(self, project: str, after: int) -> int:
         head = self.store.head(project)
         return 0 if head is None else max(0, head.seq - after)
 
     def read_rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
         return enumerate(self.store.decisions(project, after + 1, limit), after + 1)
 
-    def projects_of_new_records(self, applied: Applied) -> Iterator[str]:
+    def list_projects_of_new_records(self, applied: Applied) -> Iterator[str]:
         return (record.project for record, _ in applied.records)
 
     def build_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
-        """Return the addresses of the record itself, the project's previous record, the evidence and the submission.
+        """Return the links of the Decision Record ``document``: the addresses of the record itself, of the project's
+        previous record, of its evidence and of its submission.
 
         Each link is included only if its target exists.
         """
@@ -44,12 +47,14 @@ class DecisionRecordSource(RecordSource):
         ]
         if evidence:
             links["evidence"] = evidence
-        if document["transition"] in submission.SUBMITTING:
+        if document["transition"] in submission.SUBMITTING_TRANSITIONS:
             links["submission"] = [submission.format_submission_address(document["project"], seq)]
         return links
 
 
 class BubbleSettings(SinkSettings, frozen=True):
-    """Where to send Decision Records, which describe accepted transitions: to a file, or to a URL such as BUBBLE's."""
+    """Says where to send Decision Records, which describe accepted transitions: to a file, or to a URL such as
+    BUBBLE's.
+    """
 
     record_source: ClassVar[type[RecordSource]] = DecisionRecordSource

@@ -1,15 +1,16 @@
 """Provisions and reverts the assets of project environments through the effect receiver, and checks their health.
 
-While the committed state of an asset is REQUESTED or REVERTING, the leader keeps sending the request to the receiver
-under the same id, until the receiver responds with a receipt. It then proposes the receipt under the node's key. So the
-next leader can continue at the same point, and a receiver that knows the id does nothing twice. Each call carries the
-term and the log index at which the step was committed: a receiver refuses calls that are older than any it has seen
+The effect receiver is the operator's service that creates and removes assets. While the committed state of an asset is
+REQUESTED or REVERTING, the leader keeps sending the request to the receiver under the same id, until the receiver
+responds with a receipt. The leader then proposes the receipt under the node's key. So the next leader can continue at
+the same point, and a receiver that knows the id does nothing twice. Each call carries the term and the log index at
+which the step was committed, and a receiver refuses calls that are older than any call it has seen
 (docs/reference/effect-hooks.md).
 
 The receiver is asked about a project's health only if the project has assets.
 
-No answer means "unknown", and an answer outside the protocol is an error; neither counts as progress. This module must
-never decide to provision or revert something: proposers sign those decisions.
+A missing answer means "unknown", and an answer outside the protocol is an error. Neither counts as progress. This
+module must never decide to provision or revert something, because proposers sign those decisions.
 """
 
 from __future__ import annotations
@@ -44,24 +45,33 @@ from swoosh.state import Asset, ProjectRegions
 POLL_SECONDS = 0.05
 PROJECTS_PER_POLL = 200
 RETRY_SECONDS = 1.0
-"""The pause before a retry, if the receiver is still working or its receipt did not get into the log."""
-FACT_LIFE_MS = 120_000
-WITHDRAWN_FACT_LIFE_MS = 1_000
-"""A fact cannot be deleted. To withdraw one, the leader records it again with this short lifetime."""
+"""The leader pauses for this many seconds before it repeats an effect request, if the effect receiver is still
+working or its receipt did not get into the log.
+"""
+FACT_LIFETIME_MS = 120_000
+WITHDRAWN_FACT_LIFETIME_MS = 1_000
+"""A fact cannot be deleted, so the leader withdraws a fact by recording it again with this short lifetime."""
 HEALTH_CHANGE_THRESHOLD = 3
-"""A changed health must be seen this many times in a row before it is reported, so that short changes are ignored."""
+"""The effect receiver must report a changed health status this many times in a row before the change is recorded,
+so that brief changes are ignored.
+"""
 
 _RECEIPT_TRANSITIONS = {"REQUESTED": "ENVIRONMENT_EFFECT_CONFIRMED", "REVERTING": "ENVIRONMENT_EFFECT_REVERTED"}
-_ACTIONS = {"REQUESTED": "provision", "REVERTING": "revert"}
-_CHECKED_PHASES = ("HEALTHCHECK", "READY", "DEGRADED")
+_RECEIVER_ACTION_BY_ASSET_STATE = {"REQUESTED": "provision", "REVERTING": "revert"}
+_HEALTH_CHECKED_PHASES = ("HEALTHCHECK", "READY", "DEGRADED")
 
 T = TypeVar("T")
 ProjectJob = Callable[[Leadership, str], Awaitable[float]]
-"""Does something for one project, and returns the seconds until it may be due again."""
+"""Runs one call to the effect receiver, or one update of a fact, for a project.
+
+It returns the seconds until the job may be due again.
+"""
 
 
 class EffectReceiverSettings(SystemSettings, frozen=True):
-    """The effect receiver: your service that creates and removes a project's assets, such as virtual machines."""
+    """Configures the effect receiver, which is your service that creates and removes a project's assets, such as
+    virtual machines.
+    """
 
     url: str = ""
     """URL of the effect receiver; without it, environments are not provisioned."""
@@ -85,7 +95,7 @@ class EffectReceiverSettings(SystemSettings, frozen=True):
 
 
 class EffectReceipt(msgspec.Struct, frozen=True):
-    """The effect receiver's response once it has applied or reverted an effect."""
+    """Holds the effect receiver's response once it has applied or reverted an effect."""
 
     receipt: str
 
@@ -94,20 +104,22 @@ class EffectReceipt(msgspec.Struct, frozen=True):
 
 
 class FreeCapacity(msgspec.Struct, frozen=True):
-    """The capacity that a receiver has left."""
+    """Holds the effect receiver's report of how many units of capacity it has left."""
 
     units_free: Count
 
 
 class EnvironmentHealth(msgspec.Struct, frozen=True):
-    """The health of a project's environment."""
+    """Holds the effect receiver's report of the health of a project's environment."""
 
     status: Literal["green", "amber", "red"]
     detail: str = ""
 
 
 class EnvironmentProvisioner:
-    """The provider that calls the effect receiver for all projects."""
+    """Calls the effect receiver to provision and revert the assets of all projects, and records its capacity and
+    health as facts. It runs as a provider on the leader.
+    """
 
     name = "environment"
 
@@ -132,7 +144,7 @@ class EnvironmentProvisioner:
             pool.cancel()
 
     def _start_due_tasks(self, leadership: Leadership, pool: TaskPool) -> None:
-        """Start the tasks that are due, for a few projects at a time."""
+        """Start the effect requests and the capacity and health checks that are due, for a few projects at a time."""
         pool.start_if_due("capacity", partial(self._check_capacity, leadership))
         ids = self._unpolled_projects or leadership.machine.project_ids()
         self._unpolled_projects = ids[PROJECTS_PER_POLL:]
@@ -180,8 +192,8 @@ class EnvironmentProvisioner:
             "asset": name,
             "kind": asset.kind,
             "units": asset.units,
-            "effect": effect_id(cluster_id, project_id, name, asset),
-            "action": _ACTIONS[asset.state],
+            "effect": compute_effect_id(cluster_id, project_id, name, asset),
+            "action": _RECEIVER_ACTION_BY_ASSET_STATE[asset.state],
             "term": leadership.term,
             "index": asset.index,
         }
@@ -190,14 +202,18 @@ class EnvironmentProvisioner:
             return None
         if reply.status == 409:
             raise ProviderTaskError(
-                f"asset {name} is fenced: a later leader has already called: {_body_excerpt(reply)}"
+                f"asset {name} is fenced: a later leader has already called: {_format_body_excerpt(reply)}"
             )
         return _decode_response(reply, EffectReceipt).receipt
 
     async def _propose_receipt(
         self, leadership: Leadership, project_id: str, name: str, asset: Asset, receipt: str
     ) -> bool:
-        """Propose the receipt for an asset. Return False if the request and the proposal must be repeated."""
+        """Propose the effect receiver's ``receipt`` for an asset.
+
+        Return True if the proposal was accepted or the asset is no longer pending. Return False if the request to the
+        receiver and the proposal must be repeated.
+        """
         project = leadership.machine.project(project_id)
         if project is None or _find_pending_asset(leadership, project_id) != (name, asset):
             return True
@@ -220,25 +236,28 @@ class EnvironmentProvisioner:
     def _choose_health_job(self, leadership: Leadership, project_id: str, regions: ProjectRegions) -> ProjectJob | None:
         """Return the job that checks or withdraws the project's health fact, or None if neither is needed."""
         if regions.environment.assets:
-            return self._check_health if regions.environment.phase in _CHECKED_PHASES else None
+            return self._check_health if regions.environment.phase in _HEALTH_CHECKED_PHASES else None
         recorded = leadership.registry.fact("health", project_id)
         if (
             recorded is not None
             and recorded.expires_at > leadership.now_ms
-            and is_from_receiver(leadership.registry, recorded)
+            and is_from_effect_receiver(leadership.registry, recorded)
         ):
-            return self._withdraw_health
+            return self._withdraw_health_fact
         return None
 
-    async def _withdraw_health(self, leadership: Leadership, project_id: str) -> float:
-        """Let the health fact of a project without assets expire soon, because guards would otherwise keep using it."""
+    async def _withdraw_health_fact(self, leadership: Leadership, project_id: str) -> float:
+        """Let the health fact of a project without assets expire soon, because guards would otherwise keep using it.
+
+        Return the seconds until this job may be due again.
+        """
         recorded = leadership.registry.fact("health", project_id)
         if recorded is not None:
-            short_lived = leadership.sign_fact("health", project_id, recorded.body, lives_ms=WITHDRAWN_FACT_LIFE_MS)
+            short_lived = leadership.sign_fact("health", project_id, recorded.body, lives_ms=WITHDRAWN_FACT_LIFETIME_MS)
             (answer,) = await leadership.submit([short_lived])
             if (problem := describe_fact_refusal("health", answer)) is not None:
                 raise ProviderTaskError(problem)
-        return 2 * WITHDRAWN_FACT_LIFE_MS / 1000
+        return 2 * WITHDRAWN_FACT_LIFETIME_MS / 1000
 
     async def _check_health(self, leadership: Leadership, project_id: str) -> float:
         health = _decode_response(
@@ -258,7 +277,7 @@ class EnvironmentProvisioner:
         return await self._record_fact(leadership, "health", project_id, body)
 
     async def _record_fact(self, leadership: Leadership, kind: str, subject: str, body: dict[str, Any]) -> float:
-        answer = await leadership.observe(kind, subject, body, lives_ms=FACT_LIFE_MS)
+        answer = await leadership.observe(kind, subject, body, lives_ms=FACT_LIFETIME_MS)
         if (problem := describe_fact_refusal(kind, answer)) is not None:
             raise ProviderTaskError(problem)
         return self._settings.every_ms / 1000
@@ -279,8 +298,8 @@ class EnvironmentProvisioner:
         )
 
 
-def effect_id(cluster_id: str, project_id: str, name: str, asset: Asset) -> str:
-    """Return the id by which the receiver recognises a repeated request.
+def compute_effect_id(cluster_id: str, project_id: str, name: str, asset: Asset) -> str:
+    """Return the id by which the effect receiver recognises a repeated request for ``asset``.
 
     Proposers may reuse an effect's name in another allocation or project, so the id also covers the log index.
     """
@@ -288,10 +307,10 @@ def effect_id(cluster_id: str, project_id: str, name: str, asset: Asset) -> str:
     return digest("effect", {"cluster_id": cluster_id, **named})
 
 
-def is_from_receiver(registry: SharedRegistry, health: StoredFact) -> bool:
-    """Return whether a health fact came from the effect receiver, and not from an outside probe with its own key.
+def is_from_effect_receiver(registry: SharedRegistry, health: StoredFact) -> bool:
+    """Return whether the fact ``health`` came from the effect receiver, and not from an outside probe with its own key.
 
-    The receiver's responses are signed by a node.
+    Facts from the effect receiver are recognised by being signed by a node.
     """
     provider = registry.cluster.identities.entries.get(health.provider)
     return provider is not None and "node" in provider.roles
@@ -318,12 +337,12 @@ def _decode_response(reply: Reply, kind: type[T]) -> T:
         ProviderTaskError: the response does not follow the protocol.
     """
     if reply.status != 200:
-        raise ProviderTaskError(f"the receiver answers {reply.status}: {_body_excerpt(reply)}")
+        raise ProviderTaskError(f"the receiver answers {reply.status}: {_format_body_excerpt(reply)}")
     try:
         return msgspec.json.decode(reply.body, type=kind)
     except DECODE_OR_DEPTH_ERRORS as error:
         raise ProviderTaskError(f"not an answer of an effect receiver: {error}") from None
 
 
-def _body_excerpt(reply: Reply) -> str:
+def _format_body_excerpt(reply: Reply) -> str:
     return reply.body[:200].decode("utf-8", "replace").strip() or "nothing more"

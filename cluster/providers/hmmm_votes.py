@@ -1,14 +1,15 @@
-"""HMMM: collects electors' votes until they form a quorum certificate (Brief §6).
+"""Collects electors' votes on a council until they form a quorum certificate (Brief §6).
 
-Nodes do not speak libp2p. A bridge that does submits the messages it receives on HMMM, as the original JSON; electors
-may also submit their votes directly. The leader keeps each verified vote of the *current* election. Once a quorum has
-signed exactly the current set of role claims, it proposes the certificate under its own key. Ejections and re-elections
-must be proposed by a person or a program; their votes are collected too, for `swoosh council certify`.
+Votes may come through the outside system HMMM. Nodes do not speak its protocol, libp2p, so a bridge submits the
+messages that it receives on HMMM as their original JSON. Electors may also submit their votes directly. The leader
+keeps each verified vote of the *current* election. Once a quorum has signed exactly the current set of role claims, the
+leader proposes the certificate under its own key. Ejections and re-elections must be proposed by a person or a program.
+The votes for them are collected too, for `swoosh council certify`.
 
 Nothing depends on the votes kept here. They are limited in number, held in memory, and lost when the leader changes. A
-vote is valid as long as its election, so its sender can send it again. There is one idempotency key per election, so
-two leaders never seat a council twice; a guard checks the certificate once it is in the log. This module must never
-count a vote that it has not verified.
+vote stays valid as long as its election lasts, so its sender can send it again. There is one idempotency key per
+election, so two leaders never seat a council twice. A guard checks the certificate once it is in the log. This module
+must never count a vote that it has not verified.
 """
 
 from __future__ import annotations
@@ -27,21 +28,21 @@ from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, build_n
 from swoosh.principal import normalise, parse_public_key
 from swoosh.proposal import STEWARD_KEY
 from swoosh.quorum import APPROVE_MOTION, SubmittedVote
-from swoosh.regions.council import CouncilPoll, build_poll, is_vote_already_certified
+from swoosh.regions.council import CouncilPoll, build_council_poll, is_vote_already_certified
 from swoosh.state import Council, Project, ProjectRegions
 
 POLL_SECONDS, IDLE_SECONDS = 0.25, 60.0
-VOTES_MAX = 4_096
+COLLECTED_VOTES_MAX = 4_096
 
 # --- messages ---------------------------------------------------------------------------------------------------------
 
-TYPE_PREFIX = "swoosh."
-VOTE = "swoosh.vote.v1"
-PROPOSAL = "swoosh.proposal.v1"
+MESSAGE_TYPE_PREFIX = "swoosh."
+VOTE_MESSAGE_TYPE = "swoosh.vote.v1"
+PROPOSAL_MESSAGE_TYPE = "swoosh.proposal.v1"
 
 
 class HmmmEnvelope(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The envelope of every HMMM message.
+    """Holds the fields that wrap every HMMM message.
 
     The sender, time and hop count are only informative. Nothing is trusted but the signature inside ``data``.
     """
@@ -53,7 +54,7 @@ class HmmmEnvelope(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     hop_count: int = 0
 
 
-def parse_message(document: Any) -> SubmittedVote | dict[str, Any] | None:
+def parse_hmmm_message(document: Any) -> SubmittedVote | dict[str, Any] | None:
     """Return the vote or the proposal in an HMMM message, or None if the message is not addressed to SWOOSH.
 
     Raises:
@@ -62,19 +63,19 @@ def parse_message(document: Any) -> SubmittedVote | dict[str, Any] | None:
     kind = document.get("type") if isinstance(document, dict) else None
     if not isinstance(kind, str) or len(kind) > limits.NAME_CHARS_MAX:
         raise Malformed(f"a message is a JSON object with a type of at most {limits.NAME_CHARS_MAX} characters")
-    if not kind.startswith(TYPE_PREFIX):
+    if not kind.startswith(MESSAGE_TYPE_PREFIX):
         return None
-    if kind not in (VOTE, PROPOSAL):
-        raise Malformed(f"type: this node reads {VOTE} and {PROPOSAL}, got {kind!r}")
+    if kind not in (VOTE_MESSAGE_TYPE, PROPOSAL_MESSAGE_TYPE):
+        raise Malformed(f"type: this node reads {VOTE_MESSAGE_TYPE} and {PROPOSAL_MESSAGE_TYPE}, got {kind!r}")
     try:
         data = msgspec.convert(document, HmmmEnvelope).data
-        return data if kind == PROPOSAL else msgspec.convert(data, SubmittedVote)
+        return data if kind == PROPOSAL_MESSAGE_TYPE else msgspec.convert(data, SubmittedVote)
     except msgspec.ValidationError as error:
         raise Malformed(f"{kind}: {error}") from None
 
 
-def is_signed(vote: SubmittedVote) -> bool:
-    """Return whether the voter's signature covers exactly this ballot."""
+def has_valid_vote_signature(vote: SubmittedVote) -> bool:
+    """Return whether ``vote`` carries a valid signature of its voter over exactly its ballot."""
     key = parse_public_key(vote.voter)
     return key is not None and signing.verify(key, vote.preimage, vote.signature)
 
@@ -89,10 +90,10 @@ def build_certificate_inputs(motion_poll: CouncilPoll, votes: list[SubmittedVote
 
 
 class Tally(msgspec.Struct, frozen=True, tag=True):
-    """The votes collected on a project's council.
+    """Holds the votes that the leader has collected on a project's council.
 
-    ``became`` says what happened to the submitted vote. It is ``counted`` for a new vote, ``known`` for a repeated one,
-    ``settled`` if the council that the vote approves is already seated, and empty if no vote was submitted.
+    ``became`` says what happened to the submitted vote. It is ``counted`` for a new vote, ``known`` for a repeated
+    vote, ``settled`` if the council that the vote approves is already seated, and empty if no vote was submitted.
     """
 
     project: str
@@ -108,10 +109,10 @@ TallyResult = Tally | Refused | Unavailable
 
 @dataclass(slots=True)
 class BallotBox:
-    """The votes that the leader has collected for one project, by motion and voter.
+    """Holds the votes that the leader has collected for one project, by motion and voter.
 
-    ``proposed_at_hash`` is the project's state hash when a certificate with exactly these votes was proposed.
-    ``problem`` says why that proposal failed.
+    ``proposed_at_hash`` is the state hash that the project had when a certificate with exactly these votes was
+    proposed. ``problem`` says why that proposal failed.
     """
 
     votes: dict[tuple[str, str], SubmittedVote] = field(default_factory=dict)
@@ -120,7 +121,10 @@ class BallotBox:
 
 
 class VoteCollector:
-    """The provider that collects votes on the leader, and proposes a certificate once they reach a quorum."""
+    """Collects votes on councils, and proposes a quorum certificate once the votes reach a quorum.
+
+    It runs as a provider on the leader.
+    """
 
     name = "hmmm"
 
@@ -145,14 +149,14 @@ class VoteCollector:
         return Tally(project_id, council.election, council.threshold, council.electorate, votes, vote_status)
 
     def _add_vote(self, council: Council, vote: SubmittedVote) -> str | Refused | Unavailable:
-        """Store a vote if its signature is valid and it belongs to the current election.
+        """Store ``vote`` if its signature is valid and it belongs to the council's current election.
 
-        Return a value for `Tally.became`, or the reason why the vote was not accepted.
+        Return the vote's status (``counted``, ``known`` or ``settled``, as in `Tally.became`), or a refusal.
         """
         voter = normalise(vote.voter)
         if vote.cluster_id != self._machine.cluster_id:
             return _refuse_vote(Code.BAD_SIGNATURE, vote, f"the vote is for cluster {vote.cluster_id}, not this one")
-        if not is_signed(vote):
+        if not has_valid_vote_signature(vote):
             return _refuse_vote(Code.BAD_SIGNATURE, vote, f"the signature is not {voter[:120]}'s over this ballot")
         if self._machine.registry.identity(voter) is None:
             return _refuse_vote(Code.UNKNOWN_SIGNER, vote, f"{voter[:120]} is not registered, or revoked")
@@ -165,8 +169,8 @@ class VoteCollector:
         box, key = self._boxes.get(vote.project, BallotBox()), (vote.vote, voter)
         if key in box.votes:
             return "known"
-        if sum(len(each.votes) for each in self._boxes.values()) >= VOTES_MAX:
-            return build_not_admitted(Code.OVERLOADED, f"{VOTES_MAX} votes wait for a quorum already")
+        if sum(len(each.votes) for each in self._boxes.values()) >= COLLECTED_VOTES_MAX:
+            return build_not_admitted(Code.OVERLOADED, f"{COLLECTED_VOTES_MAX} votes wait for a quorum already")
         self._boxes[vote.project] = box
         box.votes[key], box.proposed_at_hash = vote, ""
         self._bell.wake()
@@ -195,7 +199,7 @@ class VoteCollector:
         )
         if project is None or council is None:
             return
-        box.votes = {key: vote for key, vote in box.votes.items() if self._is_still_valid(council, vote)}
+        box.votes = {key: vote for key, vote in box.votes.items() if self._is_vote_still_valid(council, vote)}
         if not box.votes:
             del self._boxes[project_id]
             return
@@ -223,12 +227,12 @@ class VoteCollector:
         (answer,) = await leadership.submit([item._replace(voters=voters)])
         return answer
 
-    def _is_still_valid(self, council: Council, vote: SubmittedVote) -> bool:
+    def _is_vote_still_valid(self, council: Council, vote: SubmittedVote) -> bool:
         motion_poll = self._get_poll(vote.project, council, vote.vote)
         return not isinstance(motion_poll, Refused) and motion_poll.objection(vote) is None
 
     def _get_poll(self, project_id: str, council: Council, motion: str) -> CouncilPoll | Refused:
-        return build_poll(project_id, council, motion, self._machine.registry.cluster.identities.entries.get)
+        return build_council_poll(project_id, council, motion, self._machine.registry.cluster.identities.entries.get)
 
     def _get_council(self, project_id: str) -> Council | None:
         project = self._machine.project(project_id)

@@ -1,4 +1,4 @@
-"""The `[issues]` table of `swoosh.toml`. See cluster/http/whoosh/webhooks.py for how issues become tasks."""
+"""Defines the `[issues]` table of `swoosh.toml`. See cluster/http/whoosh/webhooks.py for how issues become tasks."""
 
 from __future__ import annotations
 
@@ -14,8 +14,10 @@ from swoosh.state import ForgeKind
 
 
 class IssueSettings(ConfigSection, frozen=True):
-    """Webhooks that turn issues at Gitea, GitHub and GitLab into tasks. `swoosh up --forge` needs none of these
-    keys."""
+    """Configures the webhooks that turn issues at Gitea, GitHub and GitLab into tasks.
+
+    `swoosh up --forge` needs none of these keys.
+    """
 
     github_secret: SealedFile = ""
     """Sealed file with the secret of GitHub's webhooks."""
@@ -37,10 +39,10 @@ class IssueSettings(ConfigSection, frozen=True):
                 yield f"issues.authors: expected NAME, or {', '.join(sorted(self.secrets))}:NAME, got {name[:80]!r}"
 
     def load(self, files: ConfigFileReader) -> IssueSettings:
-        """Return a copy of these settings with the sealed files opened, and the label and authors in lower case.
+        """Return a copy of these settings with the sealed files opened, and with the label and the authors in lower
+        case.
 
-        Raises:
-            Malformed: a signing token is damaged.
+        Raise ``Malformed`` if GitLab's signing token is damaged.
         """
         table = resolve_file_references(self, "issues", files.folder, files.read_secret)
         parse_with_location(
@@ -50,14 +52,19 @@ class IssueSettings(ConfigSection, frozen=True):
 
     @property
     def secrets(self) -> dict[str, str]:
-        """The secret of each forge's webhooks; empty for a forge whose webhooks are refused."""
+        """Return the webhook secret of each forge, by the forge's name.
+
+        A forge whose webhooks are refused has an empty secret.
+        """
         return {kind.value: getattr(self, f"{kind}_secret") for kind in ForgeKind}
 
     def trusts_author(self, forge: str, author: str) -> bool:
-        """Return whether this author's issues become tasks even without the label."""
+        """Return whether the issues of ``author`` at ``forge`` become tasks even without the configured label."""
         name = author.lower()
         return bool(name) and (name in self.authors or f"{forge}:{name}" in self.authors)
 
 
-NO_SECRETS = IssueSettings()
-"""With these settings every webhook is refused, except Gitea's if ``whoosh.gitea_secret`` is set."""
+DEFAULT_ISSUE_SETTINGS = IssueSettings()
+"""These default settings have no webhook secrets, so every webhook is refused, except Gitea's if
+``whoosh.gitea_secret`` is set.
+"""

@@ -1,18 +1,18 @@
-"""Renews the cluster's license at KACHING, the license authority. Only its signed responses are trusted.
+"""Renews the cluster's license at KACHING, the license authority. Only the authority's signed responses are trusted.
 
-There are three cases (Brief §6, §11). *Active*: a signed token says so, and the fact lives as long as the token.
-*Refused*: a signed token says suspended or denied; that takes effect at once. *No answer*: the authority is unreachable
-or throttling, or its answer is not valid. Then nothing is recorded, and the current fact expires. The leader's
-automatic proposals then move projects to the grace period and, when that is over, to EXPIRED. In all cases, the next
-valid token restores the license without manual steps.
+There are three cases (Brief §6, §11). *Active*: a signed token says that the license is active, and the license fact
+lives as long as the token. *Refused*: a signed token says suspended or denied, which takes effect at once. *No answer*:
+the authority is unreachable or throttling, or its answer is not valid. In that case nothing is recorded, and the
+current fact expires. The leader's automatic proposals then move projects to the grace period and, when that is over, to
+EXPIRED. In all cases, the next valid token restores the license without manual steps.
 
-No public document describes its requests and answers. So this module uses the simplest form, one JSON request and a
-token in JWS compact form signed with Ed25519 (RFC 7515, RFC 8037), and the configuration names every path, header and
-member. An empty name means that the item is not sent or not expected.
+No public document describes KACHING's requests and answers. So this module uses the simplest form, one JSON request and
+a token in JWS compact form signed with Ed25519 (RFC 7515, RFC 8037), and the configuration names every path, header and
+field. An empty name means that the item is not sent or not expected.
 
 A token is accepted only if the authority's key signed it for this cluster and license, with the nonce of this request,
-and at a time close to the node's. The token is never stored: only its content and its fingerprint are recorded, and a
-new leader continues from that fact.
+and at a time close to the node's time. The token is never stored: only its content and its fingerprint are recorded as
+a fact, and a new leader continues from that fact.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from cluster.network.outbound import (
     Reply,
     UnreachableError,
 )
-from cluster.providers.license import POLL_SECONDS, LicenseFile
+from cluster.providers.license import POLL_SECONDS, LicenseFileProvider
 from cluster.providers.provider import Leadership, Provider
 from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
 from cluster.runtime.backoff import Backoff
@@ -52,26 +52,30 @@ from swoosh.outcome import FactAccepted
 RETRY_SECONDS = 1.0
 RETRY_SECONDS_MAX = 30.0
 RETRY_AFTER_REFUSAL_SECONDS = 5.0
-JITTER = 0.2
-"""Pauses are shortened at random by up to this share, so that clusters do not all ask at the same time."""
+PAUSE_JITTER_SHARE = 0.2
+"""Pauses between requests to the license authority are shortened at random by up to this share, so that clusters do
+not all ask at the same time.
+"""
 NONCE_BYTES = 16
 TIMEOUT_SECONDS = 5.0
 CLOCK_SKEW_MS_MAX = 5 * 60_000
-"""If a token's issue time differs from ours by more than this, one of the clocks must be wrong."""
+"""A license token is refused if its issue time differs from this node's time by more than this many milliseconds,
+because one of the clocks must then be wrong.
+"""
 TOKEN_CHARS_MAX = 16 * 1024
-STATUSES = ("active", "grace", "suspended", "expired", "denied")
+LICENSE_STATUSES = ("active", "grace", "suspended", "expired", "denied")
 _log = structlog.get_logger(__name__)
 
 
-class NoValidToken(Exception):
-    """Raised when the license authority gave no valid token. This does not mean that the license is refused."""
+class NoValidLicenseToken(Exception):
+    """Signals that the license authority gave no valid token. This does not mean that the license is refused."""
 
 
 # --- the tables of the configuration ----------------------------------------------------------------------------------
 
 
 class RequestFields(ConfigSection, frozen=True):
-    """Names of the fields in the JSON request for a token."""
+    """Names the fields of the JSON request for a license token."""
 
     cluster_id: str = "cluster_id"  # Field that holds the cluster's id.
     node_id: str = "node_id"  # Field that holds the node's id.
@@ -79,7 +83,7 @@ class RequestFields(ConfigSection, frozen=True):
 
 
 class ClaimNames(ConfigSection, frozen=True):
-    """Names of the claims in a token. Times are seconds since 1970 UTC (RFC 7519 §2) or RFC 3339 text."""
+    """Names the claims in a license token. Times are seconds since 1970 UTC (RFC 7519 §2) or RFC 3339 text."""
 
     license_id: str = "license_id"  # Claim that holds the license's id.
     cluster_id: str = "sub"  # Claim that holds the cluster's id.
@@ -93,7 +97,7 @@ class ClaimNames(ConfigSection, frozen=True):
 
 
 class KachingSettings(SystemSettings, frozen=True):
-    """KACHING, the license authority, and the details of its API."""
+    """Configures KACHING, the license authority, and the details of its API."""
 
     url: str = ""
     """URL of the license authority; without it, the license file is read."""
@@ -132,12 +136,12 @@ class KachingSettings(SystemSettings, frozen=True):
         if not (self.claims.status and self.claims.valid_until):
             yield "kaching.claims: status and valid_until must be named; a token needs both"
         for word, status in self.statuses.items():
-            if status not in STATUSES:
-                yield f"kaching.statuses: {word[:80]!r} must mean one of {', '.join(STATUSES)}"
+            if status not in LICENSE_STATUSES:
+                yield f"kaching.statuses: {word[:80]!r} must mean one of {', '.join(LICENSE_STATUSES)}"
 
     @property
     def token_url(self) -> str:
-        """The URL at which the license token is requested."""
+        """Return the URL at which the license token is requested."""
         return self.url.rstrip("/") + self.path.replace("{license_id}", quote(self.license_id, safe=""))
 
     def startup_warnings(self) -> Iterator[str]:
@@ -145,16 +149,22 @@ class KachingSettings(SystemSettings, frozen=True):
             yield "kaching.url: the client secret is sent unencrypted; use https in production"
 
     def create_providers(self, host: ProviderContext) -> Iterator[Provider]:
-        """Yield the provider that asks the license authority, or the one that reads the license file if no URL is
-        set."""
-        yield Kaching(self, host.node_id, host.outside, host.entropy) if self.url else LicenseFile(host.license)
+        """Yield the provider that asks the license authority.
+
+        If no URL is set, yield the provider that reads the license file instead.
+        """
+        yield (
+            KachingProvider(self, host.node_id, host.outside, host.entropy)
+            if self.url
+            else LicenseFileProvider(host.license)
+        )
 
 
 # --- the provider -----------------------------------------------------------------------------------------------------
 
 
-class Kaching:
-    """The provider that requests license tokens from KACHING and records their content as facts."""
+class KachingProvider:
+    """Requests license tokens from KACHING, the license authority, and records their content as facts."""
 
     name = "kaching"
 
@@ -170,7 +180,7 @@ class Kaching:
             await self._wait_until_renewal(leadership)
             try:
                 await self._refresh_license(leadership)
-            except (OutboundBlocked, UnreachableError, NoValidToken) as error:
+            except (OutboundBlocked, UnreachableError, NoValidLicenseToken) as error:
                 current = _describe_recorded_license(self._get_recorded_license(leadership))
                 self._set_problem(f"the authority gave no valid answer: {error}; {current}")
                 retry_after = error.seconds if isinstance(error, RemoteSystemBusy) else 0.0
@@ -183,8 +193,8 @@ class Kaching:
     async def _wait_until_renewal(self, leadership: Leadership) -> None:
         """Wait until the recorded license fact is due for renewal.
 
-        This polls instead of sleeping once, because timers stand still while the machine is suspended, the clock may be
-        set, and the fact becomes invalid when the key that signed it is revoked.
+        The method polls instead of sleeping once, because timers stand still while the machine is suspended, the clock
+        may be changed, and the fact becomes invalid when the key that signed it is revoked.
         """
         share = self._apply_jitter(2 / 3)
         while (recorded := self._get_recorded_license(leadership)) is not None and recorded.body["status"] == "active":
@@ -194,11 +204,11 @@ class Kaching:
             await leadership.clock.sleep(min((due_ms - leadership.now_ms) / 1000, POLL_SECONDS))
 
     async def _refresh_license(self, leadership: Leadership) -> None:
-        """Request one token from the authority, and record the license in it if that is new.
+        """Request one token from the license authority, and record the token's license as a fact if it brings anything
+        new.
 
-        Raises:
-            OutboundBlocked, UnreachableError, NoValidToken: there was no valid token, or the license could not be
-            recorded.
+        Raise ``OutboundBlocked``, ``UnreachableError`` or ``NoValidLicenseToken`` if there was no valid token, or if
+        the license could not be recorded.
         """
         cluster_id, nonce = leadership.registry.cluster_id, self._entropy.token(NONCE_BYTES).hex()
         request = build_token_request(self._settings, cluster_id=cluster_id, node_id=self._node_id, nonce=nonce)
@@ -216,7 +226,9 @@ class Kaching:
         recorded = self._get_recorded_license(leadership)
         if reported.status == "active":
             if reported.valid_until <= leadership.now_ms:
-                raise NoValidToken(f"its token ran out at {format_timestamp(reported.valid_until)}; is a clock wrong?")
+                raise NoValidLicenseToken(
+                    f"its token ran out at {format_timestamp(reported.valid_until)}; is a clock wrong?"
+                )
         elif recorded is None or (recorded.body["status"], recorded.body.get("grace_until", 0)) != (
             reported.status,
             reported.grace_until,
@@ -230,7 +242,7 @@ class Kaching:
             [leadership.sign_fact("license", leadership.registry.cluster_id, body, lives_ms=lives_ms)]
         )
         if not isinstance(answer, FactAccepted):
-            raise NoValidToken(f"its answer could not be recorded: {answer}"[:300])
+            raise NoValidLicenseToken(f"its answer could not be recorded: {answer}"[:300])
 
     def _get_recorded_license(self, leadership: Leadership) -> StoredFact | None:
         """Return the recorded fact about the configured license, or None. A fact about another license is ignored."""
@@ -238,7 +250,7 @@ class Kaching:
         return recorded if recorded is not None and recorded.body["license_id"] == self._settings.license_id else None
 
     def _apply_jitter(self, duration: float) -> float:
-        return duration * (1 - JITTER * self._entropy.random())
+        return duration * (1 - PAUSE_JITTER_SHARE * self._entropy.random())
 
     def _set_problem(self, problem: str) -> None:
         if self.problem is None:  # log it once, not at every try
@@ -252,7 +264,9 @@ class Kaching:
 
 
 def _backdate_expiry(reported: facts.LicenseFact, recorded: StoredFact | None, now_ms: int) -> facts.LicenseFact:
-    """Return an inactive license with `valid_until` set to when it ended, even if its token is valid for longer."""
+    """Return the inactive license ``reported`` with `valid_until` set to the time at which the license ended, even
+    if its token is valid for longer.
+    """
     ended = now_ms if recorded is None else min(now_ms, recorded.body["valid_until"])
     return msgspec.structs.replace(reported, valid_until=min(reported.valid_until, ended))
 
@@ -286,31 +300,29 @@ def build_token_request(settings: KachingSettings, *, cluster_id: str, node_id: 
 def parse_token_response(
     settings: KachingSettings, reply: Reply, *, cluster_id: str, nonce: str, now_ms: int
 ) -> facts.LicenseFact:
-    """Verify the token in the authority's response, and return the license that it describes.
+    """Verify the token in the license authority's response, and return the license that the token describes.
 
-    A signed refusal is returned too, whatever the HTTP status is.
-
-    Raises:
-        NoValidToken: the response holds no valid token.
+    A signed refusal is returned as a license too, whatever the HTTP status is. Raise ``NoValidLicenseToken`` if the
+    response holds no valid token.
     """
     token = _extract_token(settings, reply)
     if len(token) > TOKEN_CHARS_MAX:
-        raise NoValidToken(f"its token has {len(token)} characters; up to {TOKEN_CHARS_MAX} are read")
+        raise NoValidLicenseToken(f"its token has {len(token)} characters; up to {TOKEN_CHARS_MAX} are read")
     payload = _verify_token(settings, token)
     claims = {field: payload.get(name) for field, name in _list_configured_names(settings.claims)}
     expected = {"license_id": settings.license_id, "cluster_id": cluster_id, "nonce": nonce}
     for member, value in expected.items():
         if claims.get(member, value) != value:
-            raise NoValidToken(f"its token is about another {member}: {str(claims[member])[:80]!r}")
+            raise NoValidLicenseToken(f"its token is about another {member}: {str(claims[member])[:80]!r}")
     if "issued_at" in claims and abs(_parse_time_ms(claims["issued_at"], "issued_at") - now_ms) > CLOCK_SKEW_MS_MAX:
-        raise NoValidToken(f"its token was issued at {claims['issued_at']}, far from now; is a clock wrong?")
+        raise NoValidLicenseToken(f"its token was issued at {claims['issued_at']}, far from now; is a clock wrong?")
     return _build_license(settings, claims, token)
 
 
 def _build_license(settings: KachingSettings, claims: Mapping[str, Any], token: str) -> facts.LicenseFact:
     status = settings.statuses.get(str(claims["status"]), claims["status"])
-    if status not in STATUSES:
-        raise NoValidToken(f"its token has an unknown status: {str(status)[:80]!r}; see kaching.statuses")
+    if status not in LICENSE_STATUSES:
+        raise NoValidLicenseToken(f"its token has an unknown status: {str(status)[:80]!r}; see kaching.statuses")
     grace = claims.get("grace_until")
     body = {
         "license_id": settings.license_id,
@@ -325,7 +337,7 @@ def _build_license(settings: KachingSettings, claims: Mapping[str, Any], token: 
         canonical.check(body, "token")
         return msgspec.convert(body, facts.LicenseFact)
     except (msgspec.ValidationError, Malformed) as error:
-        raise NoValidToken(f"its token cannot be read: {error}"[:300]) from None
+        raise NoValidLicenseToken(f"its token cannot be read: {error}"[:300]) from None
 
 
 # --- the token --------------------------------------------------------------------------------------------------------
@@ -337,7 +349,7 @@ def _extract_token(settings: KachingSettings, reply: Reply) -> str:
             return reply.body.decode("ascii").strip()
         return msgspec.convert(msgspec.json.decode(reply.body, type=dict[str, Any]).get(settings.reply_token), str)
     except DECODE_OR_DEPTH_ERRORS:
-        raise NoValidToken(f"status {reply.status} without a token, which is not a signed refusal") from None
+        raise NoValidLicenseToken(f"status {reply.status} without a token, which is not a signed refusal") from None
 
 
 def _verify_token(settings: KachingSettings, token: str) -> dict[str, Any]:
@@ -345,17 +357,17 @@ def _verify_token(settings: KachingSettings, token: str) -> dict[str, Any]:
     signed, _, signature = token.rpartition(".")
     header, _, payload = signed.partition(".")
     if not token.isascii() or not signing.verify(bytes.fromhex(settings.public_key), signed.encode(), signature):
-        raise NoValidToken("its token is not signed by the authority's key; see kaching.public_key")
-    if _decode_segment(header).get("alg") not in ("EdDSA", "Ed25519"):
-        raise NoValidToken("its token names another algorithm than EdDSA")
-    return _decode_segment(payload)
+        raise NoValidLicenseToken("its token is not signed by the authority's key; see kaching.public_key")
+    if _decode_token_segment(header).get("alg") not in ("EdDSA", "Ed25519"):
+        raise NoValidLicenseToken("its token names another algorithm than EdDSA")
+    return _decode_token_segment(payload)
 
 
-def _decode_segment(text: str) -> dict[str, Any]:
+def _decode_token_segment(text: str) -> dict[str, Any]:
     try:
         return msgspec.json.decode(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), type=dict[str, Any])
     except (ValueError, *DECODE_OR_DEPTH_ERRORS):
-        raise NoValidToken("its token is not in JWS compact form") from None
+        raise NoValidLicenseToken("its token is not in JWS compact form") from None
 
 
 def _parse_time_ms(value: Any, name: str) -> int:
@@ -367,7 +379,7 @@ def _parse_time_ms(value: Any, name: str) -> int:
             return max(0, min(round(value * 1000), limits.HLC_MS_MAX))
     except (ValueError, OverflowError):
         pass
-    raise NoValidToken(f"the {name} of its token is not a time: {str(value)[:80]!r}")
+    raise NoValidLicenseToken(f"the {name} of its token is not a time: {str(value)[:80]!r}")
 
 
 def _list_configured_names(names: RequestFields | ClaimNames) -> list[tuple[str, str]]:

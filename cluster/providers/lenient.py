@@ -1,8 +1,8 @@
-"""Lenient reading of bodies from WHOOSH's callers: any JSON object is accepted, and unknown fields are ignored.
+"""Reads request bodies from WHOOSH's callers leniently: any JSON object is accepted, and unknown fields are ignored.
 
-No text reaches the log as it was sent. It is first normalised as signed proposals require: NFC, without control
-characters. It is never truncated: a text that is too long is refused. Other values are dropped or kept only as a hash.
-A value of the wrong type counts as missing, because different releases of callers send different fields.
+No text reaches the log as it was sent. Each text is first normalised as signed proposals require: NFC, without control
+characters. A text is never truncated, and is refused if it is too long. Other values are dropped or kept only as a
+hash. A value of the wrong type counts as missing, because different releases of callers send different fields.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ from swoosh.inputs import is_printable
 from swoosh.outcome import Code
 
 DEPTH_MAX = 32
-TAG_DIGITS = 8
-_NUMBER = re.compile(r"[0-9]+(\.[0-9]+)?")
-_SECONDS_MIN = 100_000_000
-"""Smaller numbers would be times before 1974, and are taken for durations."""
-_SECONDS_MAX = 100_000_000_000
-"""Larger numbers are milliseconds."""
+PROJECT_ID_HASH_DIGITS = 8
+_NUMBER_PATTERN = re.compile(r"[0-9]+(\.[0-9]+)?")
+_TIMESTAMP_SECONDS_MIN = 100_000_000
+"""A number below this limit is taken for a duration, because as seconds since 1970 it would be a time before 1974."""
+_TIMESTAMP_SECONDS_MAX = 100_000_000_000
+"""A timestamp above this limit is read as milliseconds since 1970 instead of seconds."""
 
 
-def parse(body: bytes) -> dict[str, Any]:
+def parse_json_object(body: bytes) -> dict[str, Any]:
     """Parse a request body as a JSON object. Floats, repeated fields and unknown fields are allowed.
 
     Raises:
@@ -47,12 +47,12 @@ def parse(body: bytes) -> dict[str, Any]:
         raise Malformed(f"the body cannot be read: {str(error)[:120]}") from None
     if not isinstance(document, dict):
         raise Malformed(f"a JSON object is needed, got {type(document).__name__}")
-    if _nesting_depth(document) > DEPTH_MAX:
+    if _measure_nesting_depth(document) > DEPTH_MAX:
         raise Malformed(f"the body is nested deeper than {DEPTH_MAX}", Code.TOO_LARGE)
     return document
 
 
-def _nesting_depth(document: object) -> int:
+def _measure_nesting_depth(document: object) -> int:
     depth, level = 0, [document]
     while level:
         depth += 1
@@ -64,10 +64,11 @@ def _nesting_depth(document: object) -> int:
 
 
 def get_text(document: Mapping[str, Any], *names: str, max_chars: int | None = None) -> str:
-    """Return the cleaned text of the first named field that has any, or an empty string. Numbers count as text.
+    """Return the sanitized text of the first field in ``names`` that holds a non-empty text, or else an empty string.
 
-    Raises:
-        Malformed: the text has more than ``max_chars`` characters.
+    Numbers count as text.
+
+    Raise ``Malformed`` if the text has more than ``max_chars`` characters.
     """
     for name in names:
         value = document.get(name)
@@ -112,14 +113,16 @@ def get_object_list(document: Mapping[str, Any], *names: str) -> list[dict[str, 
     ]
 
 
-def is_false(document: Mapping[str, Any], name: str) -> bool:
-    """Return whether a field is false, or one of the texts "false", "no" and "0"."""
+def is_field_false(document: Mapping[str, Any], name: str) -> bool:
+    """Return whether the field ``name`` of ``document`` is false, or is one of the texts "false", "no" and "0"."""
     value = document.get(name)
     return value is False or (isinstance(value, str) and value.strip().lower() in ("false", "no", "0"))
 
 
 def get_object(document: Mapping[str, Any], name: str) -> dict[str, Any]:
-    """Return the JSON object in a field, or an empty one if the field holds something else or is missing."""
+    """Return the JSON object in the field ``name``, or an empty dict if the field holds something else or is
+    missing.
+    """
     value = document.get(name)
     return value if isinstance(value, dict) else {}
 
@@ -144,12 +147,15 @@ def get_time_ms(document: Mapping[str, Any], name: str) -> int:
 
 
 def _parse_time(value: str) -> datetime:
-    """Parse a time in any of the supported forms. Raise ValueError for a duration or an unknown time zone."""
-    if _NUMBER.fullmatch(value) and len(value) != len("20260131"):
+    """Parse a time given in the form of RFC 3339 or RFC 9110, or as seconds or milliseconds since 1970.
+
+    Raise ValueError for a duration or an unknown time zone.
+    """
+    if _NUMBER_PATTERN.fullmatch(value) and len(value) != len("20260131"):
         number = float(value)
-        if number < _SECONDS_MIN:
+        if number < _TIMESTAMP_SECONDS_MIN:
             raise ValueError("a duration")
-        return datetime.fromtimestamp(number / 1000 if number > _SECONDS_MAX else number, UTC)
+        return datetime.fromtimestamp(number / 1000 if number > _TIMESTAMP_SECONDS_MAX else number, UTC)
     try:
         return datetime.fromisoformat(value)
     except ValueError:
@@ -159,7 +165,7 @@ def _parse_time(value: str) -> datetime:
     return moment
 
 
-def is_name(value: str) -> bool:
+def is_valid_name(value: str) -> bool:
     """Return whether a text is valid as the name of a role, a task or an agent."""
     return 0 < len(value) <= limits.NAME_CHARS_MAX and is_printable(value)
 
@@ -182,20 +188,23 @@ def derive_project_id(value: str) -> str:
     if not plain:
         raise Malformed("the request names no project")
     slug = "".join(each if each.isascii() and (each.isalnum() or each in "._-") else "-" for each in plain)
-    tag = compute_hex_digest("legacy", value.encode())[:TAG_DIGITS]
-    head = slug.strip("-._")[: limits.PROJECT_ID_CHARS_MAX - TAG_DIGITS - 1] or "project"
+    tag = compute_hex_digest("legacy", value.encode())[:PROJECT_ID_HASH_DIGITS]
+    head = slug.strip("-._")[: limits.PROJECT_ID_CHARS_MAX - PROJECT_ID_HASH_DIGITS - 1] or "project"
     return proposal.project_id(f"{head}-{tag}")
 
 
 def strip_joiners(value: str) -> str:
-    """Remove zero-width joiners from a name. Texts keep them, but ids have always been derived without them."""
+    """Remove zero-width joiners from ``value``, which is a name from which an id is derived.
+
+    Other stored texts keep their joiners, but ids have always been derived without them.
+    """
     return value.translate(dict.fromkeys(map(ord, ZERO_WIDTH_JOINERS)))
 
 
-def artifact_hash(reference: str) -> str:
+def derive_artifact_hash(reference: str) -> str:
     """Return the hash under which a submitted artifact is stored.
 
-    That is the reference itself if it is a hash, and otherwise the hash of the reference.
+    The result is ``reference`` itself if that is already a hash, and otherwise the hash of ``reference``.
     """
     try:
         return normalise(reference, "artifact")

@@ -1,11 +1,11 @@
-"""The built-in license provider: it reads a license file instead of asking an authority.
+"""Implements the built-in license provider, which reads a license file instead of asking an authority.
 
-``license.json`` holds one license fact, signed by a provider identity. This provider checks that signature, records the
-license as a fact under the node's own key, and renews it at two thirds of its lifetime, so that a cluster that was
-stopped for a week still gets a fresh fact. A missing file, or one for another cluster, gives no fact.
+``license.json`` holds one license fact, signed by a provider identity. This provider checks that signature, and records
+the license as a fact under the node's own key. It renews the fact at two thirds of its lifetime, so that a cluster that
+was stopped for a week still gets a fresh fact. A missing file, or a file for another cluster, gives no fact.
 
-The file's signature shows who granted the license; the node's signature shows which node read it, and when. If the
-signer of the file is revoked, no new facts are made, and the last one expires within the hour.
+The file's signature shows who granted the license. The node's signature shows which node read the file, and when. If
+the signer of the file is revoked, no new facts are made, and the last fact expires within the hour.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from swoosh.facts import SubmittedFact
 from swoosh.proposal import encode_for_log
 
 POLL_SECONDS = 2.0
-LIFE_MS = 3_600_000
-ROLES = frozenset({"provider:license", "provider:*"})
-"""An identity with one of these may sign a license."""
+FACT_LIFETIME_MS = 3_600_000
+LICENSE_SIGNER_ROLES = frozenset({"provider:license", "provider:*"})
+"""An identity with one of these roles may sign a license."""
 _log = structlog.get_logger(__name__)
 
 
-class LicenseFile:
-    """The provider that reads the license file and keeps the license fact fresh."""
+class LicenseFileProvider:
+    """Reads the license file regularly, and keeps the cluster's license fact fresh."""
 
     name = "license"
 
@@ -63,7 +63,7 @@ class LicenseFile:
         recorded = leadership.registry.fact("license", fact.subject)
         if recorded is not None and (status := recorded.body["status"]) != "active":
             raise Malformed(f"the license authority said {status}, and only it can change that: name it in [kaching]")
-        answer = await leadership.observe("license", fact.subject, fact.body, lives_ms=min(LIFE_MS, left_ms))
+        answer = await leadership.observe("license", fact.subject, fact.body, lives_ms=min(FACT_LIFETIME_MS, left_ms))
         if (problem := describe_fact_refusal("license", answer)) is not None:
             raise Malformed(problem)
         days = left_ms // (DAY_SECONDS * 1000)
@@ -86,7 +86,7 @@ class LicenseFile:
         identity, key = registry.identity(signer), principal.parse_public_key(signer)
         if fact.kind != "license" or fact.subject != registry.cluster_id:
             raise Malformed(f"it is a {fact.kind} fact about {fact.subject}, not this cluster's license")
-        if identity is None or key is None or ROLES.isdisjoint(identity.roles):
+        if identity is None or key is None or LICENSE_SIGNER_ROLES.isdisjoint(identity.roles):
             raise Malformed(f"{signer} is not a provider of licenses here")
         preimage = signing.build_fact_preimage(document, registry.cluster_id)
         if not signing.verify(key, preimage, fact.signature or ""):

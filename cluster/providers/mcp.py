@@ -1,13 +1,14 @@
 """Records as facts which MCP tool servers are reachable (Brief §4, §6). A council may pin only stable servers.
 
 One provider watches one MCP server. The fact `tool` becomes ``reachable`` once the server has given the same response
-for the whole dwell time (setting ``tool_dwell_ms``). It stops being so at the first probe that fails: the server is
-unreachable, not a tool server, or another one than before. So an unstable server never counts as reachable and causes
-at most two facts per dwell time, besides the renewal at two thirds of the age at which guards stop accepting a fact.
+for the whole dwell time (setting ``tool_dwell_ms``). The fact becomes unreachable at the first probe that fails,
+because the server does not respond, is not a tool server, or is a different server than before. So an unstable server
+never counts as reachable. It causes at most two facts per dwell time, besides the renewal at two thirds of the age at
+which guards stop accepting a fact.
 
-The next leader continues from the recorded fact: a reachable server stays so while it gives the same response. Any
-other server starts its dwell time again, so the wait can only be longer than promised. If nothing may be sent (no
-license, an open circuit breaker), nothing is recorded, and the fact expires.
+The next leader continues from the recorded fact: a reachable server stays reachable while it gives the same response.
+Any other server starts its dwell time again, so a change of leader can only lengthen the wait. If nothing may be sent
+(no license, an open circuit breaker), nothing is recorded, and the fact expires.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from msgspec import field
 
 from cluster.network.outbound import OutboundBlocked, OutboundGateway, UnreachableError
 from cluster.providers import lenient
-from cluster.providers.mcp_probe import McpProtocolError, ServerInfo, ToolServer, probe
+from cluster.providers.mcp_probe import McpProtocolError, ServerInfo, ToolServer, probe_tool_server
 from cluster.providers.provider import Leadership, Provider, describe_fact_refusal
 from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
 from cluster.runtime.section import ConfigSection, PositiveInt, SealedFile
@@ -34,7 +35,7 @@ _log = structlog.get_logger(__name__)
 
 
 class McpServerSettings(ConfigSection, frozen=True):
-    """One tool server. Replace `*` with a name of your choice."""
+    """Configures one MCP tool server. Replace `*` with a name of your choice."""
 
     url: str
     """URL of this tool server."""
@@ -43,7 +44,7 @@ class McpServerSettings(ConfigSection, frozen=True):
 
 
 class McpSettings(SystemSettings, frozen=True):
-    """The MCP tool servers whose health and versions the leader probes."""
+    """Lists the MCP tool servers whose health and versions the leader probes."""
 
     interval_ms: PositiveInt = 5_000
     """Time between two probes of a tool server."""
@@ -53,7 +54,7 @@ class McpSettings(SystemSettings, frozen=True):
 
     def faults(self) -> Iterator[str]:
         for name, server in self.servers.items():
-            if not lenient.is_name(name):
+            if not lenient.is_valid_name(name):
                 longest = limits.NAME_CHARS_MAX
                 yield f"mcp.servers: {name[:80]!r}: expected 1 to {longest} printable characters, no space"
             if not is_http_url(server.url):
@@ -64,15 +65,15 @@ class McpSettings(SystemSettings, frozen=True):
         return tuple(server.url for server in self.servers.values())
 
     def create_providers(self, host: ProviderContext) -> Iterator[Provider]:
-        """Yield a provider for each tool server. Their first probes are spread over the interval."""
+        """Yield a provider for each MCP tool server. Their first probes are spread over the probe interval."""
         every, timeout = self.interval_ms / 1000, self.timeout_ms / 1000
         for number, (name, server) in enumerate(sorted(self.servers.items())):
             tool_server = ToolServer(name, server.url, server.token, every, timeout)
-            yield ToolProbe(tool_server, host.outside, delay=every * number / len(self.servers))
+            yield ToolServerMonitor(tool_server, host.outside, delay=every * number / len(self.servers))
 
 
-class ToolProbe:
-    """The provider that probes one MCP tool server regularly and records the result as a fact."""
+class ToolServerMonitor:
+    """Probes one MCP tool server regularly, and records the result as a fact. It runs as a provider on the leader."""
 
     def __init__(self, server: ToolServer, outside: OutboundGateway, *, delay: float = 0.0) -> None:
         """Create the provider. It waits ``delay`` seconds before its first probe."""
@@ -83,7 +84,7 @@ class ToolProbe:
         self._stable_since = 0.0
 
     async def run(self, leadership: Leadership) -> None:
-        """Check the server regularly, until cancelled."""
+        """Probe the MCP tool server regularly and record the results, until cancelled."""
         self._server_info = None
         await leadership.clock.sleep(self._delay)
         while True:
@@ -94,9 +95,12 @@ class ToolProbe:
             await leadership.clock.sleep(max(PAUSE_SECONDS_MIN, min(self._server.interval, life_ms / 3_000)))
 
     async def _probe_server(self, leadership: Leadership) -> Tool | None:
-        """Probe the server once, and return the body of its fact. Return None if the request was not permitted."""
+        """Probe the MCP tool server once, and return the body of the fact that describes it.
+
+        Return None if the outbound rules did not permit the request.
+        """
         try:
-            server_info = await probe(self._server, self._outside, leadership.clock)
+            server_info = await probe_tool_server(self._server, self._outside, leadership.clock)
         except OutboundBlocked as error:
             self._server_info, self.problem = None, str(error)
             return None
@@ -140,9 +144,10 @@ def _is_recorded_and_fresh(leadership: Leadership, name: str, reachable: Tool) -
 
 
 def _needs_recording(recorded: StoredFact | None, body: dict[str, Any], now_ms: int, life_ms: int) -> bool:
-    """Return whether a probe's result must be recorded, because it has changed or the fact is due for renewal.
+    """Return whether a probe's result ``body`` must be recorded, because it differs from the ``recorded`` fact or that
+    fact is due for renewal.
 
-    If only the reason why a server is unreachable has changed, the result waits for the renewal.
+    If only the reason why a server is unreachable has changed, the result is not recorded before the renewal.
     """
     if (
         recorded is None

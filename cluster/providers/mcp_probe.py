@@ -1,9 +1,9 @@
-"""Checks one MCP server once: whether it answers, its name and version, and the tools it lists.
+"""Checks one MCP server once, to learn whether it answers, its name and version, and the tools that it lists.
 
-It supports both generations of the protocol over Streamable HTTP. It first tries the 2026-07-28 revision, where every
-request is independent, beginning with `server/discover`. If the answer shows that the server does not know that
-revision, it uses the older handshake: `initialize`, a session if the server gives one, and its end. No answer, an
-overload or a missing token say nothing about the generation.
+The check supports both generations of the protocol over Streamable HTTP. It first tries the 2026-07-28 revision, in
+which every request is independent, beginning with `server/discover`. If the answer shows that the server does not know
+that revision, the check uses the older handshake: it calls `initialize`, uses a session if the server gives one, and
+ends that session. A missing answer, an overload or a missing token says nothing about the server's generation.
 
 Nothing is kept between checks, so a replaced server is seen as it is now. A server's responses are limited in size and
 may be malformed. The result is a `ServerInfo`, or an error that does not quote the server, because the server's text
@@ -24,32 +24,37 @@ from swoosh import canonical, limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
 
-MODERN = "2026-07-28"
-LEGACY = ("2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05")
-"""The revisions with a handshake, newest first."""
-BYTES_MAX = 256 << 10
-"""The limit for all answers in one check, so that parsing does not block the event loop."""
-PAGES_MAX = 100
-CLOSE_SECONDS = 1.0
+STATELESS_REVISION = "2026-07-28"
+HANDSHAKE_REVISIONS = ("2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05")
+"""Lists the revisions of MCP that begin with a handshake, newest first."""
+RESPONSE_BYTES_MAX = 256 << 10
+"""Limits the total size of an MCP server's responses in one check, so that parsing them does not block the event
+loop.
+"""
+TOOL_LIST_PAGES_MAX = 100
+SESSION_CLOSE_TIMEOUT_SECONDS = 1.0
 
-_CLIENT = {"name": "swoosh", "version": "1"}
-_META = {
-    "io.modelcontextprotocol/protocolVersion": MODERN,
-    "io.modelcontextprotocol/clientInfo": _CLIENT,
+_CLIENT_INFO = {"name": "swoosh", "version": "1"}
+_REQUEST_META = {
+    "io.modelcontextprotocol/protocolVersion": STATELESS_REVISION,
+    "io.modelcontextprotocol/clientInfo": _CLIENT_INFO,
     "io.modelcontextprotocol/clientCapabilities": {},
 }
-_SERVER_INFO = "io.modelcontextprotocol/serverInfo"
-_MODERN_ERRORS = (-32020, -32021, -32022)
-"""Header mismatch, missing capability, unsupported version: only a server with a modern revision answers so."""
+_SERVER_INFO_KEY = "io.modelcontextprotocol/serverInfo"
+_STATELESS_REVISION_ERROR_CODES = (-32020, -32021, -32022)
+"""These JSON-RPC error codes mean header mismatch, missing capability and unsupported version.
+
+Only a server with a stateless revision of MCP sends them.
+"""
 _STATUSES_OF_ANY_REVISION = (401, 403, 408, 429)
-_HASHED_FIELDS = ("name", "description", "inputSchema", "outputSchema")
+_HASHED_TOOL_FIELDS = ("name", "description", "inputSchema", "outputSchema")
 
 
 class ToolServer(NamedTuple):
-    """The address of an MCP server and the settings for probing it.
+    """Holds the address of an MCP server and the settings for probing it.
 
-    `token` is a bearer token or empty. `interval` is the seconds between two probes, and `timeout` the seconds that one
-    probe may take.
+    `token` is a bearer token or empty. `interval` is the seconds between two probes, and `timeout` is the seconds that
+    one probe may take.
     """
 
     name: str
@@ -60,7 +65,7 @@ class ToolServer(NamedTuple):
 
 
 class ServerInfo(NamedTuple):
-    """The name and versions that an MCP server reports, and the hash of the tools that it lists."""
+    """Holds the name and versions that an MCP server reports, and the hash of the tools that it lists."""
 
     name: str
     version: str
@@ -69,10 +74,10 @@ class ServerInfo(NamedTuple):
 
 
 class McpProtocolError(Exception):
-    """Raised when a server responds, but not as MCP requires. The message says what was wrong."""
+    """Signals that a server has responded, but not as MCP requires. The message says what was wrong."""
 
 
-async def probe(server: ToolServer, outside: OutboundGateway, clock: Clock) -> ServerInfo:
+async def probe_tool_server(server: ToolServer, outside: OutboundGateway, clock: Clock) -> ServerInfo:
     """Ask an MCP server for its name, its version and its tools.
 
     Raises:
@@ -99,9 +104,9 @@ async def probe(server: ToolServer, outside: OutboundGateway, clock: Clock) -> S
 def tools_hash(tools: list[dict[str, Any]]) -> str:
     """Return a hash over the name, description and schemas of each tool, in the order of the tools' names.
 
-    Numbers in schemas must be integers, or the text in which they were sent: see `_parse_json`.
+    Each number in a schema must be an integer, or else be kept as the text in which it was sent, as `_parse_json` does.
     """
-    listed = [{member: tool.get(member) for member in _HASHED_FIELDS} for tool in tools]
+    listed = [{member: tool.get(member) for member in _HASHED_TOOL_FIELDS} for tool in tools]
     return digest("tools", sorted(listed, key=lambda tool: (tool["name"], canonical.encode(tool))))
 
 
@@ -109,7 +114,9 @@ def tools_hash(tools: list[dict[str, Any]]) -> str:
 
 
 class _RpcResponse(NamedTuple):
-    """The response to a JSON-RPC request. It has a result or an error, or neither if it was not JSON-RPC."""
+    """Holds the response to a JSON-RPC request. It has a result or an error, or neither if the body was not
+    JSON-RPC.
+    """
 
     status: int
     headers: Mapping[str, str]
@@ -118,7 +125,7 @@ class _RpcResponse(NamedTuple):
 
     @property
     def failure_reason(self) -> str:
-        """A description of what went wrong, for a response that has no result."""
+        """Return a description of what went wrong, for a response that has no result."""
         if self.status in (401, 403):
             return f"HTTP {self.status}: its token is missing or not accepted"
         if self.error is not None:
@@ -169,15 +176,15 @@ class _McpClient:
             )
         )
         self._received_bytes += len(reply.body)
-        if self._received_bytes > BYTES_MAX:
-            raise McpProtocolError(f"its answers are longer than {BYTES_MAX} bytes")
+        if self._received_bytes > RESPONSE_BYTES_MAX:
+            raise McpProtocolError(f"its answers are longer than {RESPONSE_BYTES_MAX} bytes")
         return reply
 
     async def fetch_tools_hash(self) -> str:
         """Fetch all pages of the server's list of tools, and return the hash of the list."""
         tools: list[dict[str, Any]] = []
         cursor: dict[str, Any] = {}
-        for _ in range(PAGES_MAX):
+        for _ in range(TOOL_LIST_PAGES_MAX):
             answer = await self.call_method("tools/list", cursor)
             if answer.result is None:
                 raise McpProtocolError(f"tools/list: {answer.failure_reason}")
@@ -188,14 +195,17 @@ class _McpClient:
             if not isinstance(next_cursor, str):  # an empty string is a valid cursor
                 return _hash_received_tools(tools)
             cursor = {"cursor": next_cursor}
-        raise McpProtocolError(f"tools/list: it has more than {PAGES_MAX} pages")
+        raise McpProtocolError(f"tools/list: it has more than {TOOL_LIST_PAGES_MAX} pages")
 
 
 class _StatelessClient(_McpClient):
-    """The client for MCP revision 2026-07-28, in which each request carries its own version and metadata."""
+    """Talks to a server with MCP revision 2026-07-28, in which each request carries its own version and metadata."""
 
     def prepare_request(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
-        return {**self.headers, "MCP-Protocol-Version": MODERN, "Mcp-Method": method}, {**params, "_meta": _META}
+        return {**self.headers, "MCP-Protocol-Version": STATELESS_REVISION, "Mcp-Method": method}, {
+            **params,
+            "_meta": _REQUEST_META,
+        }
 
     async def discover(self) -> ServerInfo | None:
         """Fetch the server's name and version. Return None if the server speaks only an older revision."""
@@ -205,24 +215,27 @@ class _StatelessClient(_McpClient):
                 return None
             raise McpProtocolError(f"server/discover: {answer.failure_reason}")
         versions, meta = answer.result.get("supportedVersions"), answer.result.get("_meta")
-        if not isinstance(versions, list) or MODERN not in versions:
+        if not isinstance(versions, list) or STATELESS_REVISION not in versions:
             return None
-        return _parse_server_info(meta.get(_SERVER_INFO) if isinstance(meta, dict) else None, MODERN)
+        return _parse_server_info(meta.get(_SERVER_INFO_KEY) if isinstance(meta, dict) else None, STATELESS_REVISION)
 
 
 class _HandshakeClient(_McpClient):
-    """The client for MCP revisions up to 2025-11-25, which start with a handshake and may use a session."""
+    """Talks to a server with an MCP revision up to 2025-11-25.
+
+    These revisions start with a handshake and may use a session.
+    """
 
     async def initialize(self) -> ServerInfo:
         """Perform the MCP handshake, and return the server's name and versions."""
-        hello = {"protocolVersion": LEGACY[0], "capabilities": {}, "clientInfo": _CLIENT}
+        hello = {"protocolVersion": HANDSHAKE_REVISIONS[0], "capabilities": {}, "clientInfo": _CLIENT_INFO}
         answer = await self.call_method("initialize", hello)
         if answer.result is None:
             raise McpProtocolError(f"initialize: {answer.failure_reason}")
         if session := answer.headers.get("mcp-session-id"):
             self.headers["Mcp-Session-Id"] = session
         version = answer.result.get("protocolVersion")
-        if version not in LEGACY:
+        if version not in HANDSHAKE_REVISIONS:
             raise McpProtocolError("initialize: it answers with a revision of the protocol that has no handshake")
         self.headers["MCP-Protocol-Version"] = version
         server_info = _parse_server_info(answer.result.get("serverInfo"), version)
@@ -232,10 +245,12 @@ class _HandshakeClient(_McpClient):
         return server_info
 
     async def close(self) -> None:
-        """End the session, if there is one. The server may refuse that."""
+        """End the MCP session, if the server has opened a session. A failure to end it is ignored."""
         if "Mcp-Session-Id" not in self.headers:
             return
-        call = OutboundCall("mcp", "DELETE", self._server.url, headers=self.headers, timeout=CLOSE_SECONDS)
+        call = OutboundCall(
+            "mcp", "DELETE", self._server.url, headers=self.headers, timeout=SESSION_CLOSE_TIMEOUT_SECONDS
+        )
         with suppress(OutboundBlocked, UnreachableError):  # the server will end the session by itself
             await self._outside.request(call)
 
@@ -243,18 +258,19 @@ class _HandshakeClient(_McpClient):
 def _indicates_older_revision(answer: _RpcResponse) -> bool:
     """Return whether a response to `server/discover` shows that the server speaks only older revisions of MCP.
 
-    The specification (2026-07-28, Streamable HTTP, Backward Compatibility) names a 4xx whose body is not a modern
-    error. Any other JSON-RPC error counts too, and a modern error that offers a revision with a handshake.
+    According to the specification (2026-07-28, Streamable HTTP, Backward Compatibility), a 4xx response shows this
+    unless its body is an error of the stateless revision. Any other JSON-RPC error shows it too, and so does an error
+    of the stateless revision that offers a revision with a handshake.
     """
     if answer.status in _STATUSES_OF_ANY_REVISION or answer.status >= 500:
         return False
     if answer.error is None:
         return answer.status >= 400
-    if answer.error["code"] not in _MODERN_ERRORS:
+    if answer.error["code"] not in _STATELESS_REVISION_ERROR_CODES:
         return True
     data = answer.error.get("data")
     supported = data.get("supported") if isinstance(data, dict) else None
-    return isinstance(supported, list) and any(version in LEGACY for version in supported)
+    return isinstance(supported, list) and any(version in HANDSHAKE_REVISIONS for version in supported)
 
 
 # --- reading answers --------------------------------------------------------------------------------------------------
@@ -277,7 +293,10 @@ def _split_messages(reply: Reply) -> Iterator[bytes]:
 
 
 def _contains_response(request_id: int, reply: Reply) -> bool:
-    """Return whether an event stream already holds the response to a request. The server may keep the stream open."""
+    """Return whether the event stream in ``reply`` already holds the response to the request ``request_id``.
+
+    The check is needed because the server may keep the stream open.
+    """
     if not reply.body.endswith((b"\n\n", b"\r\n\r\n", b"\r\r")):
         return False
     messages = map(_parse_json, _split_messages(reply))

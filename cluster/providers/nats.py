@@ -1,14 +1,16 @@
-"""Connections to a NATS broker.
+"""Opens connections to a NATS broker.
 
-nats-py opens its own sockets, so this module restricts it. It never reconnects by itself, never connects to a server
-that a broker recommends, and never sends credentials over a connection that should be encrypted and is not. (By
-default, it believes a broker that says it has no TLS, whatever the URL says.)
+The library nats-py opens its own sockets, so this module restricts it. The restricted client never reconnects by
+itself, never connects to a server that a broker recommends, and never sends credentials over a connection that should
+be encrypted and is not. (By default, nats-py believes a broker that says it has no TLS, whatever the URL says.)
 
 One file holds the credentials, in one of NATS's forms: ``user:password``, a token, the seed of an nkey (``SU…``), or a
-``.creds`` file with a JWT and its seed. A token may have a colon, too, so what the broker refuses as user and password
-is sent once more as a token. Seeds are handled here, since nats-py would need one more library for two calls.
+``.creds`` file with a JWT and its seed. A token may contain a colon too, so credentials that the broker refuses as user
+and password are sent once more as a token. Seeds are handled here, since nats-py would need another library for just
+two calls.
 
-This module uses private names of nats-py, so pyproject.toml allows no release that may have others.
+This module uses private names of nats-py, so pyproject.toml excludes releases of nats-py in which those names may
+differ.
 """
 
 from __future__ import annotations
@@ -29,29 +31,36 @@ from nats.aio.msg import Msg
 from nats.errors import Error, SecureConnWantedError
 
 from cluster.network.outbound import UnreachableError, extract_host_and_port
-from cluster.providers.broker import BrokerAccess, BrokerConnection, OnMessage
+from cluster.providers.broker import BrokerAccess, BrokerConnection, BrokerMessageCallback
 from cluster.runtime.clock import SystemClock, wait_until_deadline
 from cluster.security.tls import load_certificate_and_key
 
-STEP_SECONDS = 2
-"""How long each step of connecting may take: address, greeting, encryption, login, subscriptions."""
-CLOSE_SECONDS = 1.0
-PING_SECONDS = 5
-"""The time between pings. After two pings without an answer, the connection is lost."""
+CONNECT_STEP_TIMEOUT_SECONDS = 2
+"""Each step of connecting to a NATS broker may take this many seconds.
+
+The steps are address, greeting, encryption, login and subscriptions.
+"""
+CLOSE_TIMEOUT_SECONDS = 1.0
+PING_INTERVAL_SECONDS = 5
+"""The client pings the NATS broker at this interval. After two pings without an answer, the connection counts as
+lost.
+"""
 _SEED_BYTES = 36  # a prefix of 2, the seed, a checksum of 2
-_USER_PREFIX = 20 << 3
-_SEED = re.compile(r"SU[A-Z2-7]{40,}")
-"""This also matches a damaged seed, which must not be sent as a token."""
-_BLOCK = re.compile(r"-----BEGIN [A-Z ]+-----\s*(\S+)\s*-+END")
+_USER_NKEY_PREFIX_BYTE = 20 << 3
+_NKEY_SEED_PATTERN = re.compile(r"SU[A-Z2-7]{40,}")
+"""Matches the seed of a NATS user's nkey. It also matches a damaged seed, so that such a seed is never sent as a
+token.
+"""
+_CREDS_BLOCK_PATTERN = re.compile(r"-----BEGIN [A-Z ]+-----\s*(\S+)\s*-+END")
 
 
-class Nats:
+class NatsBroker:
     """Opens connections to a NATS server, or to the servers of one NATS cluster."""
 
     def __init__(self, access: BrokerAccess) -> None:
         self._access = access
 
-    async def connect(self, url: str, subjects: Sequence[str], on_message: OnMessage) -> BrokerConnection:
+    async def connect(self, url: str, subjects: Sequence[str], on_message: BrokerMessageCallback) -> BrokerConnection:
         """Open a connection that receives all messages on the subjects.
 
         A ``tls://`` URL requires TLS. With ``nats://``, the broker decides.
@@ -64,7 +73,7 @@ class Nats:
         return await self._connect(url, subjects, on_message, as_token=True)
 
     async def _connect(
-        self, url: str, subjects: Sequence[str], on_message: OnMessage, *, as_token: bool
+        self, url: str, subjects: Sequence[str], on_message: BrokerMessageCallback, *, as_token: bool
     ) -> BrokerConnection:
         try:
             connection = _NatsConnection(url, self._access, as_token=as_token)
@@ -97,13 +106,16 @@ class _NatsConnection:
 
     @property
     def disconnect_reason(self) -> str | None:
-        if not self._client.is_closed and not self._is_forbidden:
+        if not self._client.is_closed and not self._is_subject_forbidden:
             return None
         return self.describe_error(Error("the line is lost"))
 
     @property
-    def _is_forbidden(self) -> bool:
-        """Whether the broker refused a subject. The connection then stays open, but no messages arrive."""
+    def _is_subject_forbidden(self) -> bool:
+        """Return whether the broker has refused permission for a subject.
+
+        The connection then stays open, but no messages arrive.
+        """
         return "permissions violation" in str(self._first_error).lower()
 
     def describe_error(self, error: Exception) -> str:
@@ -111,7 +123,7 @@ class _NatsConnection:
         cause = self._first_error or error
         return f"backbeat at {extract_host_and_port(self._url)}: {type(cause).__name__} {cause}"[:300]
 
-    async def open(self, subjects: Sequence[str], on_message: OnMessage) -> None:
+    async def open(self, subjects: Sequence[str], on_message: BrokerMessageCallback) -> None:
         async def deliver(message: Msg) -> None:
             on_message(message.data)
 
@@ -121,8 +133,8 @@ class _NatsConnection:
             allow_reconnect=False,
             max_reconnect_attempts=1,
             reconnect_time_wait=0,
-            connect_timeout=STEP_SECONDS,
-            ping_interval=PING_SECONDS,
+            connect_timeout=CONNECT_STEP_TIMEOUT_SECONDS,
+            ping_interval=PING_INTERVAL_SECONDS,
             tls=self._context,
             tls_handshake_first=self._handshake_first,
             **self._credentials,
@@ -130,8 +142,8 @@ class _NatsConnection:
         for subject in subjects:
             await self._client.subscribe(subject, cb=deliver)
         for _ in range(2):  # nats-py sends the first ping before the subscriptions, which it only queued
-            await self._client.flush(STEP_SECONDS)
-        if self._first_error is not None and self._is_forbidden:
+            await self._client.flush(CONNECT_STEP_TIMEOUT_SECONDS)
+        if self._first_error is not None and self._is_subject_forbidden:
             raise self._first_error
 
     async def publish(self, subject: str, data: bytes, headers: Mapping[str, str]) -> None:
@@ -141,10 +153,11 @@ class _NatsConnection:
             raise UnreachableError(self.describe_error(error)) from None
 
     async def close(self) -> None:
-        """Close the connection, but wait only a short time: nats-py never finishes closing one whose encryption
-        failed."""
+        """Close the connection, but wait only briefly, because nats-py never finishes closing a connection whose
+        TLS handshake has failed.
+        """
         clock, closing = SystemClock(), asyncio.ensure_future(self._client.close())
-        await wait_until_deadline(clock, clock.monotonic() + CLOSE_SECONDS, closing)
+        await wait_until_deadline(clock, clock.monotonic() + CLOSE_TIMEOUT_SECONDS, closing)
         await _cancel_until_done(closing)
 
     async def _remember_error(self, error: Exception) -> None:
@@ -167,14 +180,14 @@ class _RestrictedNatsClient(Client):
         Raises:
             ValueError: the seed is invalid.
         """
-        blocks = _BLOCK.findall(login)
+        blocks = _CREDS_BLOCK_PATTERN.findall(login)
         if len(blocks) == 2:
             jwt, seed = blocks
             return {
                 "user_jwt_cb": lambda: bytearray(jwt.encode()),
                 "signature_cb": _make_nonce_signer(_decode_seed(seed)),
             }
-        if _SEED.fullmatch(login):
+        if _NKEY_SEED_PATTERN.fullmatch(login):
             key = _decode_seed(login)
             self._public_nkey = _encode_public_nkey(key)
             return {"signature_cb": _make_nonce_signer(key)}
@@ -186,13 +199,13 @@ class _RestrictedNatsClient(Client):
 
 def _is_ambiguous_login(login: str) -> bool:
     """Return whether the credentials could be either `user:password` or a token that contains a colon."""
-    return ":" in login and not _BLOCK.search(login)
+    return ":" in login and not _CREDS_BLOCK_PATTERN.search(login)
 
 
 async def _cancel_until_done(task: asyncio.Future[None]) -> None:
-    """Cancel a task repeatedly until it is done.
+    """Cancel ``task`` repeatedly until it is done.
 
-    Once is not enough: `asyncio.wait_for` in Python 3.11, which nats-py uses, may swallow a cancellation.
+    A single cancellation is not enough, because `asyncio.wait_for` in Python 3.11, which nats-py uses, may swallow it.
     """
     while not task.done():
         task.cancel()
@@ -212,7 +225,7 @@ def _decode_seed(seed: str) -> Ed25519PrivateKey:
 
 
 def _encode_public_nkey(key: Ed25519PrivateKey) -> str:
-    raw = bytes([_USER_PREFIX]) + key.public_key().public_bytes_raw()
+    raw = bytes([_USER_NKEY_PREFIX_BYTE]) + key.public_key().public_bytes_raw()
     return base64.b32encode(raw + binascii.crc_hqx(raw, 0).to_bytes(2, "little")).rstrip(b"=").decode()
 
 

@@ -1,17 +1,17 @@
-"""Outboxes: deliver committed records to an outside sink, at least once and in order per project.
+"""Implements outboxes, which deliver committed records to an outside sink, at least once and in order per project.
 
 There is no queue. Every node keeps the records, numbered per project, so an outbox needs only one number per project:
-the last record that its sink has. The leader delivers the records after that number and commits its progress to the
-log. Every node stores the number beside its state, and snapshots contain it, so the next leader continues from there. A
-sink that is configured later gets everything from the oldest record on. Retention waits for the sinks; an erasure does
-not.
+that of the last record that its sink has. The leader delivers the records after that number and commits its progress to
+the log. Every node stores the number beside its state, and snapshots contain it, so the next leader continues from
+there. A sink that is configured later gets everything from the oldest record on. The removal of old records waits for
+the sinks, but the erasure of a project does not.
 
-* Records whose delivery is not yet committed may reach a sink twice: at most `UNCOMMITTED_MAX` records and one round.
-  The id is the hash of the record, so the sink can recognise them.
+* Records whose delivery is not yet committed may reach a sink twice. This affects at most `UNCOMMITTED_RECORDS_MAX`
+  records plus one round. A record's id is its hash, so the sink can recognise duplicates.
 * A project's records are delivered one after the other. A record that the sink keeps refusing, or that may not be sent,
-  holds up only its own project. It is retried at growing intervals. An admin may skip a refused record, which the log
+  holds up only its own project, and is retried at growing intervals. An admin may skip a refused record, which the log
   then shows (`pass_over`). Nothing else is ever skipped.
-* One round delivers at most `ROUND_RECORDS`, so a slow or missing sink costs the node no memory.
+* One round delivers at most `ROUND_RECORDS_MAX` records, so a slow or missing sink costs the node no memory.
 
 This module must never read uncommitted data, and never delay a proposal.
 """
@@ -39,26 +39,38 @@ from swoosh.machine import Applied
 from swoosh.outcome import Unavailable, build_unknown_outcome
 from swoosh.proposal import CLUSTER
 
-ROUND_RECORDS = 64
-"""This many records are read and rendered without a pause, which blocks the node for a few milliseconds."""
+ROUND_RECORDS_MAX = 64
+"""One round of delivery has at most this many records.
+
+They are read and rendered without a pause, which blocks the node for a few milliseconds.
+"""
 PROJECT_RECORDS_PER_ROUND = 16
-"""The most records of one project in one round."""
-UNCOMMITTED_MAX = 256
-COMMIT_SECONDS = 2.0
-PAUSE_SECONDS = 0.5
-"""The first pause after a failure. Each further pause is twice as long, up to one of the next two limits."""
-SINK_PAUSE_MAX = 5.0
-"""The longest pause while the sink is unreachable or a record may not be sent. Retries are cheap then."""
-REFUSED_PAUSE_MAX = 60.0
+"""One round of delivery has at most this many records of a single project."""
+UNCOMMITTED_RECORDS_MAX = 256
+PROGRESS_COMMIT_SECONDS = 2.0
+FIRST_RETRY_PAUSE_SECONDS = 0.5
+"""The first pause after a failed delivery lasts this many seconds.
+
+Each further pause is twice as long, up to `SINK_PAUSE_SECONDS_MAX` or `REFUSED_PAUSE_SECONDS_MAX`.
+"""
+SINK_PAUSE_SECONDS_MAX = 5.0
+"""Limits the pause between retries while the sink is unreachable or a record may not be sent.
+
+The limit is low because such retries are cheap.
+"""
+REFUSED_PAUSE_SECONDS_MAX = 60.0
 IDLE_SECONDS = 60.0
 SCAN_PROJECTS, SCAN_SECONDS = 64, 0.05
-LISTED_MAX = 100
+STATUS_LIST_ITEMS_MAX = 100
 
 _log = structlog.get_logger(__name__)
 
 
 class OutgoingRecord(NamedTuple):
-    """A record that is ready to be sent to a sink. ``delivery`` is the metadata sent with it (templates.DELIVERY)."""
+    """Holds a record that is ready to be sent to a sink.
+
+    ``delivery`` is the metadata that is sent with the record (templates.DELIVERY_FIELDS).
+    """
 
     project: str
     seq: int
@@ -71,11 +83,10 @@ class OutgoingRecord(NamedTuple):
 class RecordSource(ABC):
     """Reads the records of one kind from the store, for the outbox that delivers them.
 
-    Attributes:
-        name: the name of the outbox, which is also its system in cluster/network/outbound.py and its metric label.
-        id_field: the field that identifies a record.
-        field_names: all fields of a record.
-        text_fields: the fields with free text from people or programs. They may contain secrets, so they are redacted.
+    ``name`` names the outbox, and is also its system's name in cluster/network/outbound.py and its metric label.
+    ``id_field`` is the field that identifies a record, and ``field_names`` lists all fields of a record.
+    ``text_fields`` lists the fields with free text from people or programs, which are redacted because they may contain
+    secrets.
     """
 
     name: str
@@ -87,15 +98,21 @@ class RecordSource(ABC):
         self.store, self._redact = store, redact
 
     @abstractmethod
-    def count_after(self, project: str, after: int) -> int:
-        """Count a project's records after a sequence number. The count may stop at a limit."""
+    def count_records_after(self, project: str, after: int) -> int:
+        """Count the records of ``project`` whose sequence number is above ``after``.
+
+        An implementation may stop counting at a limit.
+        """
 
     @abstractmethod
     def read_rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
-        """Read up to ``limit`` encoded records of a project after a sequence number, each with its own number."""
+        """Read up to ``limit`` encoded records of ``project`` whose sequence number is above ``after``.
+
+        Return each record with its sequence number.
+        """
 
     @abstractmethod
-    def projects_of_new_records(self, applied: Applied) -> Iterable[str]:
+    def list_projects_of_new_records(self, applied: Applied) -> Iterable[str]:
         """Return the project of each record that a log entry has added."""
 
     @abstractmethod
@@ -103,7 +120,9 @@ class RecordSource(ABC):
         """Return the addresses of a record and of related records, grouped by their relation."""
 
     def read(self, project: str, after: int, limit: int) -> list[OutgoingRecord]:
-        """Read up to ``limit`` records of a project after a sequence number, and prepare them for sending."""
+        """Read up to ``limit`` records of ``project`` whose sequence number is above ``after``, and prepare them
+        for sending to a sink.
+        """
         return [self._prepare_record(project, seq, data) for seq, data in self.read_rows(project, after, limit)]
 
     def _prepare_record(self, project: str, seq: int, data: bytes) -> OutgoingRecord:
@@ -122,29 +141,30 @@ class RecordSource(ABC):
         return OutgoingRecord(project, seq, document[self.id_field], stamp_us, document, delivery)
 
 
-class HoldReason(StrEnum):
-    """Why a project's records are held up."""
+class DeliveryHoldReason(StrEnum):
+    """Says why the delivery of a project's records to a sink is held up."""
 
     REFUSED = "refused"
-    """The sink refuses this record as it is."""
+    """The sink refuses the project's next record because of its content."""
     BLOCKED = "blocked"
-    """The record may not be sent, usually because of the license."""
+    """The project's next record may not be sent, usually because the license does not allow it."""
 
 
 class UndeliveredRecord(NamedTuple):
-    """A record that could not be delivered, and why."""
+    """Identifies a record that could not be delivered to a sink, and gives the reason."""
 
     seq: int
-    why: HoldReason
+    why: DeliveryHoldReason
     reason: str
 
 
 @dataclass(slots=True)
 class DeliveryResult:
-    """The result of sending a batch of records to a sink.
+    """Holds the result of sending a batch of records to a sink.
 
-    ``undelivered`` has the first record of each project that failed for a reason of its own, and ``problem`` says what
-    is wrong with the sink itself. Records that appear nowhere were not tried.
+    ``undelivered`` has, for each project, the first record that the sink refused or that was not allowed to be sent.
+    ``problem`` says what is wrong with the sink itself. Records that are in neither ``delivered`` nor ``undelivered``
+    were not tried.
     """
 
     delivered: list[OutgoingRecord] = field(default_factory=list)
@@ -153,7 +173,7 @@ class DeliveryResult:
 
 
 class Sink(Protocol):
-    """The file or URL to which an outbox delivers records. ``location`` names it in messages."""
+    """Delivers an outbox's records to a file or a URL. ``location`` names that file or URL in messages."""
 
     location: str
 
@@ -164,13 +184,13 @@ class Sink(Protocol):
 
 @dataclass(slots=True)
 class _RetryPause:
-    """A pause that doubles with each failure, until something succeeds."""
+    """Tracks a pause before the next delivery attempt, which doubles with each failure until a delivery succeeds."""
 
     until: float = float("-inf")
     length: float = 0.0
 
     def extend(self, now: float, max_seconds: float) -> None:
-        self.length = min(2 * self.length or PAUSE_SECONDS, max_seconds)
+        self.length = min(2 * self.length or FIRST_RETRY_PAUSE_SECONDS, max_seconds)
         self.until = now + self.length
 
     def reset(self) -> None:
@@ -179,7 +199,7 @@ class _RetryPause:
 
 @dataclass(slots=True)
 class _ProjectBacklog:
-    """The undelivered records of one project. ``since_us`` is the timestamp of the oldest."""
+    """Tracks the undelivered records of one project. ``since_us`` is the timestamp of the oldest undelivered record."""
 
     waiting: int
     since_us: int
@@ -188,7 +208,7 @@ class _ProjectBacklog:
 
 
 class Outbox:
-    """The provider that delivers the records of one kind to one sink, while its node is the leader."""
+    """Delivers the records of one kind to one sink. It runs as a provider on the leader."""
 
     def __init__(self, records: RecordSource, sink: Sink, store: Store) -> None:
         self.name = records.name
@@ -206,11 +226,14 @@ class Outbox:
 
     @property
     def problem(self) -> str | None:
-        """What is wrong with the sink, or which projects have a record that it refuses. None if nothing is wrong."""
+        """Return what is wrong with the sink, or which projects have a record that the sink refuses.
+
+        Return None if nothing is wrong.
+        """
         refused = [
             name
             for name, backlog in self._backlogs.items()
-            if backlog.undelivered is not None and backlog.undelivered.why is HoldReason.REFUSED
+            if backlog.undelivered is not None and backlog.undelivered.why is DeliveryHoldReason.REFUSED
         ]
         if self._problem is None and refused:
             return f"{self._sink.location} refuses a record of {len(refused)} projects, first {refused[0]}"
@@ -233,7 +256,7 @@ class Outbox:
                 records = self._select_next_round(leadership.clock.monotonic())
                 if records:
                     self._handle_result(await self._sink.deliver(records), gate, leadership.clock.monotonic())
-                if self._commit_due_at() <= leadership.clock.monotonic():
+                if self._compute_progress_commit_time() <= leadership.clock.monotonic():
                     await self._commit_progress(leadership)
                 if not records:
                     await self._wait_for_work(leadership)
@@ -246,14 +269,14 @@ class Outbox:
     async def _find_backlogs(self, leadership: Leadership) -> None:
         """Find the projects that have undelivered records.
 
-        First wait until this leader's first entry is applied, because only then is the progress of earlier leaders
-        known.
+        First wait until this leader's first log entry is applied, because only then is the delivery progress of earlier
+        leaders known.
         """
         while leadership.machine.position.term < leadership.term:
             await leadership.clock.sleep(SCAN_SECONDS)
         for number, project in enumerate(leadership.machine.project_ids()):
             after = self._last_delivered_seq(project)
-            waiting = self._records.count_after(project, after)
+            waiting = self._records.count_records_after(project, after)
             if waiting:
                 self._backlogs[project] = _ProjectBacklog(waiting, self._records.read(project, after, 1)[0].stamp_us)
             else:  # what was applied meanwhile may be delivered already
@@ -262,31 +285,37 @@ class Outbox:
                 await leadership.clock.sleep(0)
 
     def _on_applied(self, applied: Applied) -> None:
-        for project in self._records.projects_of_new_records(applied):
+        for project in self._records.list_projects_of_new_records(applied):
             backlog = self._backlogs.setdefault(project, _ProjectBacklog(0, applied.position.stamp_us))
             backlog.waiting += 1
         for removal in applied.removals:
             if removal.upto > max(
-                self._store.delivered_seq(self.name, removal.project), self._uncommitted.get(removal.project, 0)
+                self._store.read_delivered_seq(self.name, removal.project), self._uncommitted.get(removal.project, 0)
             ):
                 self._update_backlog(removal.project)  # by an erasure, or by a leader that had no such sink
         if self._leadership is not None and self._pause.until <= self._leadership.clock.monotonic():
             self._bell.wake()
 
     def _last_delivered_seq(self, project: str) -> int:
-        committed = max(self._store.delivered_seq(self.name, project), self._store.first_seq(project) - 1)
+        committed = max(
+            self._store.read_delivered_seq(self.name, project), self._store.read_first_stored_seq(project) - 1
+        )
         return max(committed, self._uncommitted.get(project, 0))
 
-    def first_undelivered_seq(self, project: str) -> int | None:
-        """Return the sequence number of a project's oldest record that the sink still needs, or None if it has all."""
+    def find_first_undelivered_seq(self, project: str) -> int | None:
+        """Return the sequence number of the project's oldest record that the sink has not received, or None if the
+        sink has all records.
+        """
         return next((seq for seq, _ in self._records.read_rows(project, self._last_delivered_seq(project), 1)), None)
 
     def _select_next_round(self, now: float) -> list[OutgoingRecord]:
-        """Select the records to deliver next: several from each project that is due, but only one after a failure."""
+        """Select the records to deliver in the next round: several from each project that is due, but only a single
+        record after a failed delivery.
+        """
         selected: list[OutgoingRecord] = []
         if now < self._pause.until:
             return selected
-        round_limit = 1 if self._pause.length else ROUND_RECORDS
+        round_limit = 1 if self._pause.length else ROUND_RECORDS_MAX
         for project, backlog in list(self._backlogs.items()):
             if len(selected) >= round_limit:
                 break
@@ -308,14 +337,17 @@ class Outbox:
         for project in {record.project: None for record in result.delivered}:
             self._update_backlog(project)
         for project, undelivered in result.undelivered.items():
-            if undelivered.why is HoldReason.BLOCKED and gate.get_block_reason(licensed_project(project)) is None:
+            if (
+                undelivered.why is DeliveryHoldReason.BLOCKED
+                and gate.get_block_reason(get_project_for_license_check(project)) is None
+            ):
                 problem = undelivered.reason  # a cause outside this project, such as the circuit breaker
             else:
                 self._pause_project(project, undelivered, now)
         if result.delivered:
             self._pause.reset()
         elif problem is not None:
-            self._pause.extend(now, SINK_PAUSE_MAX)
+            self._pause.extend(now, SINK_PAUSE_SECONDS_MAX)
         self.failed += problem is not None
         if problem != self._problem:
             _log.warning("outbox", outbox=self.name, sink=self._sink.location, trouble=problem)
@@ -327,7 +359,7 @@ class Outbox:
         if backlog is None:
             return
         backlog.waiting, backlog.undelivered = (
-            self._records.count_after(project, self._last_delivered_seq(project)),
+            self._records.count_records_after(project, self._last_delivered_seq(project)),
             None,
         )
         backlog.pause.reset()
@@ -338,23 +370,29 @@ class Outbox:
         backlog = self._backlogs.get(project)
         if backlog is None or undelivered.seq <= self._last_delivered_seq(project):
             return  # it was passed over meanwhile
-        if undelivered.why is HoldReason.REFUSED:
+        if undelivered.why is DeliveryHoldReason.REFUSED:
             self.failed += 1
             if backlog.undelivered is None or backlog.undelivered[:2] != undelivered[:2]:
                 _log.warning("outbox holds a project", outbox=self.name, project=project, **undelivered._asdict())
         backlog.undelivered = undelivered
-        backlog.pause.extend(now, REFUSED_PAUSE_MAX if undelivered.why is HoldReason.REFUSED else SINK_PAUSE_MAX)
+        backlog.pause.extend(
+            now, REFUSED_PAUSE_SECONDS_MAX if undelivered.why is DeliveryHoldReason.REFUSED else SINK_PAUSE_SECONDS_MAX
+        )
 
     # --- committing progress ------------------------------------------------------------------------------------------
 
-    def _commit_due_at(self) -> float:
-        """Return when the progress of delivery is next committed to the log.
+    def _compute_progress_commit_time(self) -> float:
+        """Return the monotonic time at which the delivery progress is next committed to the log.
 
-        Each commit costs a log entry, so it waits for many records or for some time.
+        Each commit costs a log entry, so a commit is due only after many records or after `PROGRESS_COMMIT_SECONDS`.
         """
         if not self._uncommitted:
             return float("inf")
-        return float("-inf") if self._uncommitted_records >= UNCOMMITTED_MAX else self._committed_at + COMMIT_SECONDS
+        return (
+            float("-inf")
+            if self._uncommitted_records >= UNCOMMITTED_RECORDS_MAX
+            else self._committed_at + PROGRESS_COMMIT_SECONDS
+        )
 
     async def _commit_progress(self, leadership: Leadership) -> None:
         progress = dict(self._uncommitted)
@@ -368,16 +406,18 @@ class Outbox:
     async def _wait_for_work(self, leadership: Leadership) -> None:
         """Wait until a record is added, a retry is due, or the progress must be committed."""
         retry_times = [max(backlog.pause.until, self._pause.until) for backlog in self._backlogs.values()]
-        deadline = min([*retry_times, self._commit_due_at(), leadership.clock.monotonic() + IDLE_SECONDS])
+        deadline = min(
+            [*retry_times, self._compute_progress_commit_time(), leadership.clock.monotonic() + IDLE_SECONDS]
+        )
         await self._bell.wait_for_wakeup(leadership.clock, deadline - leadership.clock.monotonic())
 
     # --- for operators ------------------------------------------------------------------------------------------------
 
-    def gauges(self, now_us: int) -> dict[str, int | float]:
-        """Return the outbox's metrics, which are meaningful while the node leads.
+    def collect_gauges(self, now_us: int) -> dict[str, int | float]:
+        """Return the outbox's metrics, which are meaningful only while the node is the leader.
 
-        They are the number of waiting records, the age in seconds of the oldest that may be sent, the totals of
-        deliveries and failures, and the number of held projects by reason.
+        The metrics are the number of waiting records, the age in seconds of the oldest record that may be sent, the
+        totals of deliveries and failures, and the number of projects whose delivery is held up, by reason.
         """
         hold_reasons = [
             backlog.undelivered.why for backlog in self._backlogs.values() if backlog.undelivered is not None
@@ -385,20 +425,21 @@ class Outbox:
         waits = [
             backlog.since_us
             for backlog in self._backlogs.values()
-            if backlog.undelivered is None or backlog.undelivered.why is not HoldReason.BLOCKED
+            if backlog.undelivered is None or backlog.undelivered.why is not DeliveryHoldReason.BLOCKED
         ]
         return {
             "backlog": sum(backlog.waiting for backlog in self._backlogs.values()),
             "oldest_s": max(0, now_us - min(waits)) / 1e6 if waits else 0.0,
             "delivered": self.delivered,
             "failed": self.failed,
-            **{why.value: hold_reasons.count(why) for why in HoldReason},
+            **{why.value: hold_reasons.count(why) for why in DeliveryHoldReason},
         }
 
     def build_status(self, now_us: int) -> dict[str, Any]:
-        """Build the outbox's status for operators: its metrics, its held projects and the records that were skipped.
+        """Build the outbox's status for operators: its metrics, the projects whose delivery is held up, and the records
+        that were skipped.
 
-        Each of the two lists is cut off after `LISTED_MAX` items.
+        Each of the two lists is cut off after `STATUS_LIST_ITEMS_MAX` items.
         """
         undelivered = [
             {"project": name, **backlog.undelivered._asdict()}
@@ -408,9 +449,11 @@ class Outbox:
         return {
             "sink": self._sink.location,
             "trouble": self.problem,
-            **self.gauges(now_us),
-            "held": undelivered[:LISTED_MAX],
-            "passed_over": [each._asdict() for each in islice(self._store.passed_over_records(self.name), LISTED_MAX)],
+            **self.collect_gauges(now_us),
+            "held": undelivered[:STATUS_LIST_ITEMS_MAX],
+            "passed_over": [
+                each._asdict() for each in islice(self._store.iterate_skipped_records(self.name), STATUS_LIST_ITEMS_MAX)
+            ],
         }
 
     def retry(self) -> None:
@@ -421,17 +464,17 @@ class Outbox:
         self._bell.wake()
 
     async def pass_over(self, project: str, seq: int, by: str) -> str | Unavailable | None:
-        """Skip a record that the sink refuses.
+        """Skip the record ``seq`` of ``project``, which the sink refuses, on the order of the admin ``by``.
 
-        Return None once the skip is committed, a reason if it is not possible, or `Unavailable` if the outcome is
-        unknown.
+        Return None once the skip is committed, a reason if the record cannot be skipped, or `Unavailable` if the
+        outcome is unknown.
         """
         backlog = self._backlogs.get(project)
         if (
             self._leadership is None
             or backlog is None
             or backlog.undelivered is None
-            or backlog.undelivered.why is not HoldReason.REFUSED
+            or backlog.undelivered.why is not DeliveryHoldReason.REFUSED
         ):
             return f"{self._sink.location} does not refuse any record of {project}"
         if backlog.undelivered.seq != seq:
@@ -445,12 +488,15 @@ class Outbox:
         return None
 
 
-def licensed_project(project: str) -> str | None:
-    """Return the project whose license must permit sending these records, or None for the cluster's own records."""
+def get_project_for_license_check(project: str) -> str | None:
+    """Return the project whose license must permit sending the records of ``project``.
+
+    That is ``project`` itself, or None for the records of ``@cluster``.
+    """
     return None if project == CLUSTER else project
 
 
 class _WalTimestamp(msgspec.Struct):
-    """The timestamp of a WAL record, which is the only field of it that a delivery needs."""
+    """Holds the timestamp of a WAL record, which is the only field of the record that a delivery needs."""
 
     timestamp: int

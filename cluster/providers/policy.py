@@ -1,7 +1,7 @@
-"""Records the version and hash of the leader's policy file as a fact.
+"""Records the version and hash of the leader's policy for secrets as a fact.
 
-So every node and every auditor can see which policy applies to requests, and whether all nodes have it during a
-roll-out.
+The fact lets every node and every auditor see which policy applies to requests, and whether all nodes have that policy
+during a roll-out.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ from cluster.providers.provider import Leadership, describe_fact_refusal
 from cluster.shhh.scanner import Scanner
 
 POLL_SECONDS = 60.0
-LIFE_MS = 24 * 3_600_000
+FACT_LIFETIME_MS = 24 * 3_600_000
 
 
-class PolicyInForce:
-    """The provider that keeps the `policy` fact up to date."""
+class PolicyFactProvider:
+    """Keeps the `policy` fact up to date, which names the version and hash of the leader's policy for secrets."""
 
     name = "policy"
 
@@ -28,6 +28,6 @@ class PolicyInForce:
         while True:
             policy = self.scanner.policy
             body = {"version": policy.version, "policy_hash": policy.hash}
-            answer = await leadership.observe("policy", "policy", body, lives_ms=LIFE_MS)
+            answer = await leadership.observe("policy", "policy", body, lives_ms=FACT_LIFETIME_MS)
             self.problem = describe_fact_refusal("policy", answer)
             await leadership.clock.sleep(POLL_SECONDS)

@@ -1,13 +1,15 @@
-"""The interface of providers. A provider watches an outside system, or acts on it, while its node leads.
+"""Defines the interface of providers.
+
+A provider watches an outside system, or acts on it, while its node is the leader.
 
 Guards read only committed facts (Brief §17). So every observation becomes a signed fact, and every consequence of an
-answer becomes a signed proposal; both go through the log as usual. A provider is started when its node becomes the
-leader, and cancelled when the node stops leading. It receives a `Leadership`, which gives it the committed state and
-lets it sign and submit in this term.
+outside system's answer becomes a signed proposal. Both go through the log as usual. A provider is started when its node
+becomes the leader, and cancelled when the node stops leading. It receives a `Leadership`, which gives it the committed
+state and lets it sign and submit in the current term.
 
-A provider must never block the loop, change the machine's state, keep anything that the next leader would miss, or
-contact outside systems other than through `cluster.network.outbound`. If it raises, it is started again after a pause;
-it never stops the node.
+A provider must never block the event loop, change the state machine directly, keep anything that the next leader would
+miss, or contact outside systems other than through `cluster.network.outbound`. A provider that raises an exception is
+started again after a pause, and never stops the node.
 """
 
 from __future__ import annotations
@@ -36,24 +38,29 @@ from swoosh.quorum import SubmittedVote
 from swoosh.regions.council import CouncilPoll
 from swoosh.state import Project
 
-SUBMIT_SECONDS = 5.0
+SUBMIT_TIMEOUT_SECONDS = 5.0
 CONFLICT_CODES = frozenset({Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE})
-"""These refusals mean that another log entry came first."""
-_SCANNER = Scanner(BUILT_IN)
+"""These refusal codes mean that another proposal was applied first, so that the refused proposal was signed for an
+outdated state.
+"""
+_DEFAULT_SCANNER = Scanner(BUILT_IN)
 
-EnqueueNote = Callable[[Note, Callable[[bool], None]], None]
+NoteEnqueuer = Callable[[Note, Callable[[bool], None]], None]
 """Puts a note into this leader's queue. The second argument is called with whether the note was committed."""
 
-Submit = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
+QueueSubmitter = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 """Puts items into this leader's queue. The second argument is the deadline in monotonic seconds."""
 
 
 class Provider(Protocol):
-    """A background task of the leader that watches an outside system or acts on it."""
+    """Watches an outside system or acts on it, as a background task of the leader."""
 
     name: str
     problem: str | None
-    """What is wrong with the system or the connection to it, as text for `/health`. None if nothing is wrong."""
+    """Says what is wrong with the outside system or the connection to it, as text for `/health`.
+
+    It is None if nothing is wrong.
+    """
 
     async def run(self, leadership: Leadership) -> None:
         """Do the provider's work until cancelled."""
@@ -62,44 +69,44 @@ class Provider(Protocol):
 
 @runtime_checkable
 class CountingProvider(Protocol):
-    """A provider that counts events for the metrics, under a fixed set of names."""
+    """Describes a provider that counts events for the metrics, under a fixed set of names."""
 
     counts: Counter[str]
 
 
 class NodeSigner:
-    """Signs proposals, votes and facts with the node's key, whether it leads or not."""
+    """Signs proposals, votes and facts with the node's key, whether or not the node is the leader."""
 
     extra_fact_fields: Mapping[str, Any] = MappingProxyType({})
-    """Fields that are added to every fact and signed with it, such as the leader's term."""
+    """These fields, such as the leader's term, are added to every fact and signed with it."""
 
-    def __init__(self, machine: Machine, clock: Clock, key: NodeKey, *, scanner: Scanner = _SCANNER) -> None:
+    def __init__(self, machine: Machine, clock: Clock, key: NodeKey, *, scanner: Scanner = _DEFAULT_SCANNER) -> None:
         self.machine, self.clock, self._key, self._scanner = machine, clock, key, scanner
 
     @property
     def principal(self) -> str:
-        """The principal under which the node signs."""
+        """Return the principal under which the node signs."""
         return self._key.principal
 
     @property
     def registry(self) -> SharedRegistry:
-        """The identities, settings and facts that are applied on this node."""
+        """Return the registry of identities, settings and facts, as this node has applied it."""
         return self.machine.registry
 
     @property
     def now_ms(self) -> int:
-        """The timestamp that a log entry would get now, in milliseconds."""
+        """Return the timestamp that a log entry would get now, in milliseconds."""
         return log_time.compute_entry_time_us(self.machine, self.clock.wall_us()) // 1000
 
     def set_key(self, key: NodeKey) -> None:
-        """Sign with another key from now on."""
+        """Sign with ``key`` from now on."""
         self._key = key
 
     def sign(self, data: bytes) -> str:
         """Sign a message for another system with the node's key, and return the signature in base64url.
 
-        ``data`` must be a JSON object. It can then never be mistaken for one of SWOOSH's own signed texts, which begin
-        with ``swoosh/``.
+        ``data`` must be a JSON object, so that it can never be mistaken for one of SWOOSH's own signed texts, which
+        begin with ``swoosh/``.
         """
         return signing.sign(self._key.private, data)
 
@@ -122,13 +129,13 @@ class NodeSigner:
         behalf: str | None = None,
         in_log_time: bool = False,
     ) -> dict[str, Any]:
-        """Sign a proposal on the project's current state, as the JSON object that `POST /transition` takes.
+        """Sign a proposal on the project's current state, and return it as the JSON object that `POST /transition`
+        takes.
 
-        Args:
-            key: the idempotency key.
-            after: a clock value that the proposal must follow, besides the project's and this node's.
-            behalf: the principal for whom the proposal is made, if that is not the node.
-            in_log_time: use the time of the newest log entry, because this node's clock is ahead of the cluster's.
+        ``key`` is the idempotency key. The proposal's clock value is later than ``after``, the project's clock value
+        and this node's clock. ``behalf`` names the principal for whom the proposal is made, if that is not the node.
+        ``in_log_time`` uses the time of the newest log entry instead of this node's clock, which helps if that clock is
+        ahead of the cluster's.
         """
         now_us = self.machine.position.stamp_us if in_log_time else self.clock.wall_us()
         now = hlc.compute_next_hlc(now_us // 1000, HLC.parse(project.regions.hlc_last.hlc), after)
@@ -151,9 +158,10 @@ class NodeSigner:
     def _choose_state_hash(self, project: Project, transition: str, inputs: dict[str, Any]) -> str:
         """Return the value for a proposal's `current_state_hash`.
 
-        That is the hash of the part of the state that the transition concerns, or of the whole project if the active
-        statechart has no parts. A transition whose guards check everything uses `GENESIS` instead of the hash of a
-        whole region, because any other step in that region would make the proposal stale.
+        The value is the hash of the part of the state that the transition concerns, or the hash of the whole project if
+        the active statechart has no parts. A transition whose guards check everything that it depends on uses
+        `GENESIS_STATE_HASH` instead of the hash of a whole region, because any other step in that region would make the
+        proposal stale.
         """
         shape = self.machine.chart.get_statechart(project.id).find_transition(transition)
         if shape is not None and shape.unseen and shape.entry is None:
@@ -168,12 +176,12 @@ class NodeSigner:
         return SubmittedVote(*ballot, self.principal, signature)
 
     def sign_fact(self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int) -> FactItem:
-        """Sign a fact, after redacting the secrets that the policy recognises.
+        """Sign a fact that expires in ``lives_ms`` milliseconds, after redacting the secrets that the policy recognises
+        in its ``body``.
 
-        The new fact is always later than the recorded one, even if an earlier leader's clock was fast.
+        The new fact is always later than the recorded fact, even if an earlier leader's clock was fast.
 
-        Raises:
-            Malformed: the body is not in canonical form. This can happen with data from outside systems.
+        Raise ``Malformed`` if the body is not in canonical form, which can happen with data from outside systems.
         """
         canonical.check(body, f"{kind} fact")
         recorded = self.machine.registry.facts.get(kind, subject)
@@ -195,14 +203,16 @@ class NodeSigner:
 class ProposalRetry:
     """Decides whether a refused proposal of this node should be signed and sent again.
 
-    That helps if the project has changed meanwhile, or if the node's clock is ahead of the cluster's.
+    A retry helps if the project has changed meanwhile, or if the node's clock is ahead of the cluster's.
     """
 
     in_log_time = False
-    """The value of `in_log_time` with which the next attempt must be signed."""
+    """Says whether the next attempt must be signed with the time of the newest log entry instead of this node's
+    clock.
+    """
 
     def should_retry(self, answer: Answer) -> bool:
-        """Return whether the proposal may be accepted if it is signed again after this answer."""
+        """Return whether a proposal that got ``answer`` may be accepted if it is signed and sent again."""
         if not isinstance(answer, Refused):
             return False
         if answer.code is Code.HLC_SKEW and not self.in_log_time:
@@ -220,10 +230,10 @@ class Leadership(NodeSigner):
         machine: Machine,
         clock: Clock,
         key: NodeKey,
-        submit: Submit,
+        submit: QueueSubmitter,
         *,
-        enqueue_note: EnqueueNote = lambda note, done: done(False),
-        scanner: Scanner = _SCANNER,
+        enqueue_note: NoteEnqueuer = lambda note, done: done(False),
+        scanner: Scanner = _DEFAULT_SCANNER,
         time_observer: TimeObserver | None = None,
     ) -> None:
         super().__init__(machine, clock, key, scanner=scanner)
@@ -236,17 +246,19 @@ class Leadership(NodeSigner):
 
     @property
     def caught_up(self) -> bool:
-        """Whether this node has applied everything that earlier leaders committed.
+        """Return whether this node has applied everything that earlier leaders committed.
 
-        That is so once it has applied an entry of its own term.
+        The node has done so once it has applied an entry of its own term.
         """
         return self.machine.position.term == self.term
 
     async def observe(self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int) -> Answer | None:
-        """Record an observation as a fact. Return None if the recorded fact says the same and is fresh enough.
+        """Record an observation as a fact, and return the cluster's answer.
 
-        The fact expires ``lives_ms`` from now and is renewed at two thirds of that. ``body`` is recorded whole, but
-        without secrets, as far as policy recognises them: data from outside systems may contain anything.
+        Return None without recording anything if the recorded fact has the same ``body`` and is not due for renewal.
+
+        The fact expires in ``lives_ms`` milliseconds, and is due for renewal after two thirds of that time. Secrets
+        that the policy recognises are redacted from ``body``, because data from outside systems may contain anything.
         """
         body, _ = self._scanner.redact(body)
         recorded = self.registry.fact(kind, subject)
@@ -256,10 +268,10 @@ class Leadership(NodeSigner):
 
     async def submit(self, items: Sequence[Item]) -> list[Answer]:
         """Submit items to the log, and return one answer for each proposal or fact, in order."""
-        return await self._submit(items, self.clock.monotonic() + SUBMIT_SECONDS)
+        return await self._submit(items, self.clock.monotonic() + SUBMIT_TIMEOUT_SECONDS)
 
     async def commit_note(self, note: Note) -> bool:
-        """Add a note to the log, and return whether it was committed. If so, this node has also applied it."""
+        """Add ``note`` to the log, and return whether it was committed. If it was, this node has also applied it."""
         result: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         self._enqueue_note(note, lambda committed: None if result.done() else result.set_result(committed))
         return await result

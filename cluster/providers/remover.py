@@ -1,12 +1,14 @@
 """Removes the records and finished tasks that are older than their project's retention period. It runs on the leader.
 
-The order makes a crash at any point harmless: wait for the sinks, write the archive, and only then propose the removal.
-A leader keeps nothing that the next one would miss; at worst, the next leader archives some records again.
+The order of the work makes a crash at any point harmless: wait for the sinks, write the archive, and only then propose
+the removal. A leader keeps nothing that the next leader would miss. At worst, the next leader archives some records
+again.
 
-The age of a record counts only the time that leaders have lived through (swoosh/observed_time.py).
+The age of a record counts only the time that leaders have observed while running (swoosh/observed_time.py).
 
-The work is done in small slices with pauses, so that callers hardly notice it. A project is left alone until it has
-enough for one step, or something is overdue by a tenth of the period, since each step is itself a record.
+The work is done in small slices with pauses, so that callers hardly notice it. Each removal step is itself a record, so
+a project is left alone until it has enough expired data to fill one step, or until some data is overdue by a tenth of
+the retention period.
 """
 
 from __future__ import annotations
@@ -33,46 +35,52 @@ from swoosh.hlc import HLC, duration_text, format_timestamp
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.proposal import CLUSTER, STEWARD_KEY, encode_for_log
-from swoosh.regions.board.removal import removable
+from swoosh.regions.board.removal import iter_removable_tasks
 from swoosh.settings import DAY_MS
 from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, RetentionPolicy
 
 RECORDS_REMOVED = "RECORDS_REMOVED"
-STEP_RECORDS = 128
-"""One step removes at most this many records. Every node deletes them while it applies the step, which takes a few
-milliseconds."""
-STEP_TASKS = min(32, limits.REMOVED_TASKS_MAX)
+RECORDS_PER_REMOVAL_MAX = 128
+"""One removal step deletes at most this many records.
+
+Every node deletes them while it applies the step, which takes a few milliseconds.
+"""
+TASKS_PER_REMOVAL_MAX = min(32, limits.REMOVED_TASKS_MAX)
 FILE_RECORDS, FILE_TASKS = 4_096, 1_024
 SLICE_RECORDS, SLICE_TASKS, PAUSE_SECONDS = 32, 512, 0.005
 SWEEP_PROJECTS, SWEEP_SECONDS = 200, 0.5
 CHECK_INTERVAL_MS_MAX = 3_600_000
-"""The longest time between two checks of one project."""
-OBSERVATIONS_A_PERIOD = 100
-"""The observed time is recorded this often, and at least once an hour. The rest is lost when all nodes stop."""
-REPORTED_GAP_MS = 1_000
-"""Shorter delays are not worth an admin's attention."""
-RETRY_MS = 5_000
+"""At most this many milliseconds pass between two checks of one project for expired records and tasks."""
+OBSERVATIONS_PER_RETENTION_PERIOD = 100
+"""The observed time is recorded in the log this many times per retention period, and at least once an hour.
+
+Time that was observed but not yet recorded is lost when all nodes stop.
+"""
+REPORTED_GAP_MS_MIN = 1_000
+"""Gaps in the log's observed time are reported only if they delay the removal of old records by at least this many
+milliseconds. Shorter delays are not worth an admin's attention.
+"""
+BLOCKED_REMOVAL_RETRY_MS = 5_000
 T = TypeVar("T")
 
 
 class _RemovalBlocked(Exception):
-    """Raised when nothing more can be removed from a project for now. The message says why."""
+    """Signals that no more expired records or tasks can be removed from a project for now. The message says why."""
 
 
-class _NextCheck(NamedTuple):
-    """The time at which a project is next checked for expired data, unless its retention policy changes first."""
+class _NextExpiryCheck(NamedTuple):
+    """Holds the time at which a project is next checked for expired data, unless its retention policy changes first."""
 
     policy: RetentionPolicy
     at_ms: int
 
 
-class Remover:
-    """The provider that archives and removes records and tasks after their retention period.
+class ExpiredDataRemover:
+    """Archives and removes records and tasks after their retention period. It runs as a provider on the leader.
 
-    Args:
-        archiver: writes the archive; None if this node has no archive.
-        outboxes: a record is kept until each of these has delivered it.
-        missing_sinks: returns the names of the sinks that another member has and this node lacks.
+    ``archiver`` writes the archive, and is None if this node has no archive. A record is kept until each of the
+    ``outboxes`` has delivered it. ``missing_sinks`` returns the names of the sinks that another member has and this
+    node lacks.
     """
 
     name = "retention"
@@ -92,21 +100,25 @@ class Remover:
         """The gaps in the log's time that delay the removal from each project."""
         self._watched: set[str] = set()
         """The projects that may have a retention period. The others cost nothing until a step gives them one."""
-        self._next_checks: dict[str, _NextCheck] = {}
+        self._next_checks: dict[str, _NextExpiryCheck] = {}
         self._archived: dict[str, int] = {}
         """The last record of each project that this leader has archived and not removed yet."""
 
     @property
     def problem(self) -> str | None:
-        """Why nothing can be removed from some project, or why this provider failed. None if nothing is wrong."""
+        """Return why expired data cannot be removed from some project, or why this provider has failed.
+
+        Return None if nothing is wrong.
+        """
         problems = [self._failure]
         if self._blocked_reasons:
             reason = next(iter(self._blocked_reasons.values()))
-            problems = [f"nothing is removed from {_name_projects(self._blocked_reasons)}: {reason}"]
+            problems = [f"nothing is removed from {_format_project_names(self._blocked_reasons)}: {reason}"]
         if self._uncounted:
             gaps = next(iter(self._uncounted.values()))
             problems.append(
-                f"old records of {_name_projects(self._uncounted)} stay longer, because no leader has lived through "
+                f"old records of {_format_project_names(self._uncounted)} stay longer, "
+                "because no leader has lived through "
                 f"{duration_text(sum(gap.length_ms for gap in gaps))} of the log's time since "
                 f"{format_timestamp(gaps[0].start_ms)}; if that time has really passed, run `swoosh retention accept`"
             )
@@ -117,7 +129,9 @@ class Remover:
         self._failure = reason
 
     async def run(self, leadership: Leadership) -> None:
-        """Check each project that has a retention period in turn, until cancelled."""
+        """Remove the expired records and tasks of each project that has a retention period, one project after
+        another, until cancelled.
+        """
         on_applied = partial(self._on_applied, leadership.machine)
         leadership.on_applied.append(on_applied)
         self._watched = set(leadership.machine.project_ids())
@@ -130,7 +144,7 @@ class Remover:
                     if number % SWEEP_PROJECTS == 0:
                         await leadership.clock.sleep(SWEEP_SECONDS)
                 if leadership.caught_up and self._store.observed_time is not None:  # a period may be set again
-                    await self._record_time(leadership, CLUSTER, CHECK_INTERVAL_MS_MAX)
+                    await self._record_observed_time(leadership, CLUSTER, CHECK_INTERVAL_MS_MAX)
                 self._failure = None
         finally:
             leadership.on_applied.remove(on_applied)
@@ -140,12 +154,12 @@ class Remover:
         for record, _ in applied.records:
             if record.transition_name == "CLUSTER_RETENTION_SET":
                 self._watched = set(machine.project_ids())
-            elif record.transition_name == observed_time.ACCEPTED:
+            elif record.transition_name == observed_time.GAPS_ACCEPTED_TRANSITION:
                 self._next_checks.clear()
             elif record.transition_name == "RETENTION_SET" or record.seq == 1:
                 self._watched.add(record.project)
 
-    def _read_policy(self, leadership: Leadership, project_id: str) -> RetentionPolicy:
+    def _read_retention_policy(self, leadership: Leadership, project_id: str) -> RetentionPolicy:
         """Read the retention policy that applies to a project.
 
         This reads only one row of the store, because `_get_project` would keep the whole project in memory.
@@ -156,48 +170,56 @@ class Remover:
         return retention.get_retention_policy(leadership.registry.cluster, regions)
 
     async def _remove_expired(self, leadership: Leadership, project_id: str) -> None:
-        policy = self._read_policy(leadership, project_id)
+        policy = self._read_retention_policy(leadership, project_id)
         if not policy.period_ms:
             self._watched.discard(project_id)
             self._blocked_reasons.pop(project_id, None)
             self._uncounted.pop(project_id, None)
             return
-        interval_ms = min(policy.period_ms // OBSERVATIONS_A_PERIOD, CHECK_INTERVAL_MS_MAX)
-        await self._record_time(leadership, project_id, interval_ms)
+        interval_ms = min(policy.period_ms // OBSERVATIONS_PER_RETENTION_PERIOD, CHECK_INTERVAL_MS_MAX)
+        await self._record_observed_time(leadership, project_id, interval_ms)
         next_check = self._next_checks.get(project_id)
         if next_check is not None and next_check.policy == policy and leadership.now_ms < next_check.at_ms:
             return
         slack_ms = min(policy.period_ms // 10, DAY_MS)
-        before_ms, pause_ms = self._find_expiry(leadership, project_id, policy), min(slack_ms, CHECK_INTERVAL_MS_MAX)
+        before_ms, pause_ms = (
+            self._compute_expiry_cutoff_ms(leadership, project_id, policy),
+            min(slack_ms, CHECK_INTERVAL_MS_MAX),
+        )
         try:
             if policy.archive and self._archiver is None:
                 raise _RemovalBlocked(
                     "it must be archived first, but this node has no archive; set archive.path on every node"
                 )
-            for kind in archive.TaskKind:
+            for kind in archive.ArchivedTaskKind:
                 await self._remove_tasks(leadership, project_id, kind, policy, before_ms, before_ms - slack_ms)
-            while self._are_records_due(project_id, before_ms, before_ms - slack_ms):
+            while self._is_record_removal_due(project_id, before_ms, before_ms - slack_ms):
                 await self._remove_records(leadership, project_id, policy, before_ms)
         except _RemovalBlocked as blocked:
-            self._blocked_reasons[project_id], pause_ms = str(blocked), min(pause_ms, RETRY_MS)
+            self._blocked_reasons[project_id], pause_ms = str(blocked), min(pause_ms, BLOCKED_REMOVAL_RETRY_MS)
         else:
             self._blocked_reasons.pop(project_id, None)
-        self._next_checks[project_id] = _NextCheck(policy, leadership.now_ms + pause_ms)
+        self._next_checks[project_id] = _NextExpiryCheck(policy, leadership.now_ms + pause_ms)
 
     # --- time ---------------------------------------------------------------------------------------------------------
 
-    async def _record_time(self, leadership: Leadership, project_id: str, interval_ms: int) -> None:
-        """Write the observed time into the log, if the last observation is older than the interval."""
-        observer, interval_ms = _get_observer(leadership), max(interval_ms, round(SWEEP_SECONDS * 1000))
-        if observer and (note := observer.prepare_note(leadership.now_ms, project_id, interval_ms)):
+    async def _record_observed_time(self, leadership: Leadership, project_id: str, interval_ms: int) -> None:
+        """Write the observed time into the log, if the last recorded observation is older than ``interval_ms``."""
+        observer, interval_ms = _get_time_observer(leadership), max(interval_ms, round(SWEEP_SECONDS * 1000))
+        if observer and (note := observer.prepare_observation_note(leadership.now_ms, project_id, interval_ms)):
             await leadership.commit_note(note)
 
-    def _find_expiry(self, leadership: Leadership, project_id: str, policy: RetentionPolicy) -> int:
-        """Return the time up to which a project's records have expired, and note the gaps that delay it."""
-        expiry = observed_time.Expiry(leadership.now_ms - policy.period_ms)
-        if observer := _get_observer(leadership):
-            expiry = observed_time.find_expiry(observer.measure(leadership.now_ms, project_id), policy.period_ms)
-        if sum(gap.length_ms for gap in expiry.uncounted) >= REPORTED_GAP_MS:
+    def _compute_expiry_cutoff_ms(self, leadership: Leadership, project_id: str, policy: RetentionPolicy) -> int:
+        """Return the time up to which a project's records have expired.
+
+        Remember the gaps in the log's observed time that delay the expiry, so that they can be reported.
+        """
+        expiry = observed_time.RetentionCutoff(leadership.now_ms - policy.period_ms)
+        if observer := _get_time_observer(leadership):
+            expiry = observed_time.compute_retention_cutoff(
+                observer.measure(leadership.now_ms, project_id), policy.period_ms
+            )
+        if sum(gap.length_ms for gap in expiry.uncounted) >= REPORTED_GAP_MS_MIN:
             self._uncounted[project_id] = expiry.uncounted
         else:
             self._uncounted.pop(project_id, None)
@@ -205,41 +227,44 @@ class Remover:
 
     # --- records ------------------------------------------------------------------------------------------------------
 
-    def _are_records_due(self, project_id: str, before_ms: int, overdue_ms: int) -> bool:
-        """Return whether enough records have expired to fill a step, or whether one is overdue.
+    def _is_record_removal_due(self, project_id: str, before_ms: int, overdue_ms: int) -> bool:
+        """Return whether enough of a project's records are older than ``before_ms`` to fill one removal step, or
+        whether any record is older than ``overdue_ms``.
 
-        The records of earlier removals never count as overdue. Each removal leaves one, so removals would never end.
+        The records of earlier removal steps never count as overdue. Each removal step leaves such a record, so the
+        removals would otherwise never end.
         """
-        first = self._store.first_seq(project_id)
-        enough = self._store.record(project_id, first + STEP_RECORDS - 1)
-        if enough is not None and _stamp_ms(wal.decode_wal_record(enough)) <= before_ms:
+        first = self._store.read_first_stored_seq(project_id)
+        enough = self._store.record(project_id, first + RECORDS_PER_REMOVAL_MAX - 1)
+        if enough is not None and _get_record_time_ms(wal.decode_wal_record(enough)) <= before_ms:
             return True
-        records = map(wal.decode_wal_record, self._store.wal(project_id, first, STEP_RECORDS))
-        overdue = takewhile(lambda record: _stamp_ms(record) <= overdue_ms, records)
+        records = map(wal.decode_wal_record, self._store.wal(project_id, first, RECORDS_PER_REMOVAL_MAX))
+        overdue = takewhile(lambda record: _get_record_time_ms(record) <= overdue_ms, records)
         return any(record.transition_name != RECORDS_REMOVED for record in overdue)
 
     async def _remove_records(
         self, leadership: Leadership, project_id: str, policy: RetentionPolicy, before_ms: int
     ) -> None:
         """Archive and remove a project's oldest expired records, as many as fit into one file of the archive."""
-        first = self._store.first_seq(project_id)
+        first = self._store.read_first_stored_seq(project_id)
         archived = self._archived.get(project_id, 0) if policy.archive else 0
         last = min(
-            self._last_delivered_seq(project_id, first), archived if archived >= first else first + FILE_RECORDS - 1
+            self._find_last_delivered_seq(project_id, first),
+            archived if archived >= first else first + FILE_RECORDS - 1,
         )
         expired = takewhile(lambda each: each[1].stamp_ms <= before_ms, iterate_oldest_steps(self._store, project_id))
         records = [
             each async for each in _iterate_with_pauses(leadership, islice(expired, last - first + 1), SLICE_RECORDS)
         ]
-        if not records or self._store.first_seq(project_id) != first:
+        if not records or self._store.read_first_stored_seq(project_id) != first:
             return  # it was erased meanwhile, or an earlier step has arrived after all
         if policy.archive and archived < first:
             await self._write_archive_file(
                 leadership, archive.build_records_file(project_id, first, [step for step, _ in records])
             )
             self._archived[project_id] = first + len(records) - 1
-        for start in range(0, len(records), STEP_RECORDS):
-            steps = records[start : start + STEP_RECORDS]
+        for start in range(0, len(records), RECORDS_PER_REMOVAL_MAX):
+            steps = records[start : start + RECORDS_PER_REMOVAL_MAX]
             _, ends = steps[-1]
             inputs = {**asdict(ends), "archived": policy.archive}
             await _propose_removal(
@@ -247,7 +272,7 @@ class Remover:
             )
             self.counts["records_removed"] += len(steps)
 
-    def _last_delivered_seq(self, project_id: str, first: int) -> int:
+    def _find_last_delivered_seq(self, project_id: str, first: int) -> int:
         """Return the sequence number up to which all sinks have received the project's records."""
         if missing := self._missing_sinks():
             raise _RemovalBlocked(
@@ -255,7 +280,7 @@ class Remover:
             )
         last = limits.INTEGER_MAX
         for outbox in self._outboxes:
-            waiting = outbox.first_undelivered_seq(project_id)
+            waiting = outbox.find_first_undelivered_seq(project_id)
             if waiting == first:
                 raise _RemovalBlocked(f"{outbox.name} has not received record {first} yet; see `swoosh outbox show`")
             last = last if waiting is None else min(last, waiting - 1)
@@ -267,21 +292,22 @@ class Remover:
         self,
         leadership: Leadership,
         project_id: str,
-        kind: archive.TaskKind,
+        kind: archive.ArchivedTaskKind,
         policy: RetentionPolicy,
         before_ms: int,
         overdue_ms: int,
     ) -> None:
-        """Archive and remove a project's expired tasks of one kind.
+        """Archive and remove a project's expired tasks of one ``kind``.
 
-        Each step names the hash of its tasks as they were archived, so it is refused if one has changed since.
+        Each removal step names the hash of its tasks as they were archived, so the step is refused if a task has
+        changed since it was archived.
         """
         project = _get_project(leadership, project_id)
         finished = _iterate_with_pauses(
-            leadership, _finished_tasks(state.as_project(project.regions), kind), SLICE_TASKS
+            leadership, _list_finished_tasks(state.as_project(project.regions), kind), SLICE_TASKS
         )
         expired = [(name, task) async for name, task in finished if task.since_ms <= before_ms]
-        if len(expired) < STEP_TASKS and all(task.since_ms > overdue_ms for _, task in expired):
+        if len(expired) < TASKS_PER_REMOVAL_MAX and all(task.since_ms > overdue_ms for _, task in expired):
             return
         for start in range(0, len(expired), FILE_TASKS):
             tasks = expired[start : start + FILE_TASKS]
@@ -293,8 +319,8 @@ class Remover:
                 await self._write_archive_file(
                     leadership, archive.build_tasks_file(project_id, project.seq, lines, kind)
                 )
-            for place in range(0, len(tasks), STEP_TASKS):
-                names = [name for name, _ in tasks[place : place + STEP_TASKS]]
+            for place in range(0, len(tasks), TASKS_PER_REMOVAL_MAX):
+                names = [name for name, _ in tasks[place : place + TASKS_PER_REMOVAL_MAX]]
                 inputs = {"tasks": names, "archived": policy.archive}
                 await _propose_removal(
                     leadership, project, kind.removal_transition, inputs, f"{project.seq}:{start + place}"
@@ -304,17 +330,20 @@ class Remover:
     async def _write_archive_file(self, leadership: Leadership, file: archive.ArchiveFile) -> None:
         assert self._archiver is not None
         if not await self._archiver.write(file, leadership.clock):
-            await leadership.clock.sleep(RETRY_MS / 1000)  # or every project would be read for nothing
+            await leadership.clock.sleep(BLOCKED_REMOVAL_RETRY_MS / 1000)  # or every project would be read for nothing
             raise _RemovalBlocked("the archive cannot be written")
         exits.failpoint("retention.archived")
 
 
-def _get_observer(leadership: Leadership) -> TimeObserver | None:
-    """Return the node's observer of the time. Under an older statechart there is none, and all time counts."""
-    return leadership.time_observer if observed_time.is_supported(leadership.machine.chart) else None
+def _get_time_observer(leadership: Leadership) -> TimeObserver | None:
+    """Return the node's time observer, or None if the active statechart is too old to support observed time.
+
+    Without an observer, all time counts towards the retention period.
+    """
+    return leadership.time_observer if observed_time.is_time_observation_supported(leadership.machine.chart) else None
 
 
-def _name_projects(projects: Collection[str]) -> str:
+def _format_project_names(projects: Collection[str]) -> str:
     first = next(iter(projects))
     return f"{len(projects)} projects, such as {first}" if len(projects) > 1 else first
 
@@ -325,11 +354,17 @@ def _get_project(leadership: Leadership, project_id: str) -> Project:
     return project
 
 
-def _finished_tasks(regions: ProjectRegions, kind: archive.TaskKind) -> Iterable[tuple[str, BoardTask | FinishedTask]]:
-    return removable(regions.tasks) if kind is archive.TaskKind.BOARD else regions.results.entries.entries()
+def _list_finished_tasks(
+    regions: ProjectRegions, kind: archive.ArchivedTaskKind
+) -> Iterable[tuple[str, BoardTask | FinishedTask]]:
+    return (
+        iter_removable_tasks(regions.tasks)
+        if kind is archive.ArchivedTaskKind.BOARD
+        else regions.results.entries.entries()
+    )
 
 
-def _stamp_ms(record: wal.WalRecord) -> int:
+def _get_record_time_ms(record: wal.WalRecord) -> int:
     return record.timestamp // 1000
 
 
@@ -343,9 +378,11 @@ async def _iterate_with_pauses(leadership: Leadership, items: Iterable[T], batch
 async def _propose_removal(
     leadership: Leadership, project: Project, transition: str, inputs: dict[str, Any], key_suffix: str
 ) -> None:
-    """Commit one removal that was decided on this state of the project.
+    """Propose one step that removes expired records or tasks from ``project``, and wait until it is committed.
 
-    ``key_suffix`` makes its idempotency key differ from those of other removals.
+    ``project`` is the state on which the removal was decided.
+
+    ``key_suffix`` makes the step's idempotency key differ from the keys of other removal steps.
     """
     key, retry = f"{STEWARD_KEY}{transition}:{leadership.term}:{key_suffix}", ProposalRetry()
 

@@ -1,8 +1,9 @@
-"""Role profiles: the name, needs and rights of each council role, as described to agents (CHORUS: human-roles.yaml).
+"""Defines role profiles, which describe the name, needs and rights of each council role to agents (CHORUS:
+human-roles.yaml).
 
 The profiles come from one YAML file. Unknown fields are errors, since an ignored field would describe a role wrongly to
-every agent. The file is not replicated, and no guard reads it. What the request for a council said about a role is in
-the state, and takes precedence over the file.
+every agent. The file is not replicated, and no guard reads it. A role's description in the request for a council is
+stored in the state, and takes precedence over the file.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ _NameList = Annotated[tuple[_Name, ...], Meta(max_length=limits.AGENT_CAPABILITI
 
 
 class RoleProfile(NamedTuple):
-    """The description of one council role. If a request names no roles, the council consists of the ``core`` ones."""
+    """Describes one council role.
+
+    If a request for a council names no roles, the council consists of the roles whose ``core`` is true.
+    """
 
     role_name: str
     display_name: str = ""
@@ -39,7 +43,7 @@ class RoleProfile(NamedTuple):
 
     @property
     def claim_fields(self) -> dict[str, Any]:
-        """The `role_profile` object in the response to an agent that has claimed this role."""
+        """Return the `role_profile` object for the response to an agent that has claimed this role."""
         return {
             "role_name": self.role_name,
             "display_name": self.display_name or self.role_name,
@@ -51,7 +55,10 @@ class RoleProfile(NamedTuple):
         }
 
     def to_offer_fields(self, *, required: bool) -> dict[str, Any]:
-        """Describe the role for an offer to agents. ``required`` says whether the council needs it to be filled."""
+        """Describe the role for an offer to agents.
+
+        ``required`` says whether the council cannot form without this role.
+        """
         return {
             "role_name": self.role_name,
             "agent_name": self.display_name or self.role_name,
@@ -61,8 +68,11 @@ class RoleProfile(NamedTuple):
         }
 
 
-def resolve_profile(regions: ProjectRegions, role: str, profiles: Mapping[str, RoleProfile]) -> RoleProfile:
-    """Return a role's profile in one project: the values from the request for its council, then those of the file."""
+def resolve_role_profile(regions: ProjectRegions, role: str, profiles: Mapping[str, RoleProfile]) -> RoleProfile:
+    """Return the profile of ``role`` in one project.
+
+    Values from the request for the project's council take precedence over the values of the role file in ``profiles``.
+    """
     profile = profiles.get(role, RoleProfile(role))
     formation = regions.council.formation or regions.meta.formation
     for requested in (formation and formation.descriptions) or ():
@@ -75,13 +85,16 @@ def resolve_profile(regions: ProjectRegions, role: str, profiles: Mapping[str, R
     return profile
 
 
-def owner_first(profiles: Iterable[RoleProfile]) -> list[RoleProfile]:
-    """Put the ``default_brief_owner`` first. On the board, the first role of a council owns the brief."""
+def sort_brief_owner_first(profiles: Iterable[RoleProfile]) -> list[RoleProfile]:
+    """Return ``profiles`` with the role marked as ``default_brief_owner`` first.
+
+    The order matters because the first role of a council that works on the task board owns the brief.
+    """
     return sorted(profiles, key=lambda profile: not profile.default_brief_owner)
 
 
 class _RoleFileEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A role as written in the file. ``skills`` means the same as ``capabilities``."""
+    """Holds one role as it is written in the role file. ``skills`` means the same as ``capabilities``."""
 
     display_name: _Name = ""
     description: Annotated[str, Meta(max_length=limits.TEXT_CHARS_MAX)] = ""
@@ -104,7 +117,7 @@ class _RoleFileEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return RoleProfile(name, **members)
 
 
-def parse_profiles(content: bytes) -> Mapping[str, RoleProfile]:
+def parse_role_profiles(content: bytes) -> Mapping[str, RoleProfile]:
     """Parse the content of a role file, and return its profiles by name, in the file's order.
 
     Raises:
@@ -119,12 +132,12 @@ def parse_profiles(content: bytes) -> Mapping[str, RoleProfile]:
     roles = document["roles"]
     if not isinstance(roles, dict) or not 0 < len(roles) <= limits.ROLES_MAX:
         raise Malformed(f"roles: expected 1 to {limits.ROLES_MAX} names, each with its profile")
-    if errors := list(_find_errors(roles)):
+    if errors := list(_find_role_errors(roles)):
         raise Malformed("; ".join(errors))
     return {name: _parse_entry(body).to_profile(name) for name, body in roles.items()}
 
 
-def _find_errors(roles: Mapping[Any, Any]) -> Iterator[str]:
+def _find_role_errors(roles: Mapping[Any, Any]) -> Iterator[str]:
     for name, body in roles.items():
         try:
             if not isinstance(name, str):

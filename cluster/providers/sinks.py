@@ -1,7 +1,8 @@
-"""Sinks are the targets of outboxes: a file of JSON lines, or a URL that takes one record per request.
+"""Implements sinks, which are the targets of outboxes: a file of JSON lines, or a URL that takes one record per
+request.
 
 For each record, a sink reports whether it was delivered. If it was not, the sink says whether the cause is the record,
-the license or the sink itself. It never retries and never sleeps; the outbox does.
+the license or the sink itself. A sink never retries and never sleeps, and leaves both to the outbox.
 """
 
 from __future__ import annotations
@@ -17,24 +18,26 @@ from msgspec import field
 
 from cluster.network.outbound import OutboundBlocked, OutboundCall, OutboundGateway, Reply, UnreachableError
 from cluster.providers.outbox import (
+    DeliveryHoldReason,
     DeliveryResult,
-    HoldReason,
     Outbox,
     OutgoingRecord,
     RecordSource,
     UndeliveredRecord,
-    licensed_project,
+    get_project_for_license_check,
 )
 from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
 from cluster.providers.templates import RecordTemplate
 from cluster.runtime.section import NamedFile, NonNegativeInt, SealedFile
 from cluster.storage.append_file import LineAppender
 
-IN_FLIGHT = 8
-"""The number of requests at a time. Each is for another project, since a project's records are sent one after the
-other."""
+REQUESTS_IN_FLIGHT_MAX = 8
+"""An HTTP sink gets at most this many requests at a time.
+
+Each request is for a different project, since a project's records are sent one after the other.
+"""
 TIMEOUT_SECONDS = 10.0
-ANSWER_CHARS = 200
+RESPONSE_EXCERPT_CHARS = 200
 SINK_ERROR_STATUSES = frozenset(
     {
         HTTPStatus.UNAUTHORIZED,
@@ -47,11 +50,13 @@ SINK_ERROR_STATUSES = frozenset(
         HTTPStatus.TOO_MANY_REQUESTS,
     }
 )
-"""These statuses concern the sink's address or the access to it, and not the record."""
+"""These HTTP statuses indicate a problem with the sink's address or the access to it, and not with the record that
+was sent.
+"""
 
 
 class JsonLinesSink:
-    """A sink that appends one JSON object per line to a file on the leader."""
+    """Delivers an outbox's records by appending one JSON object per line to a file on the leader."""
 
     def __init__(self, location: str, lines: LineAppender, template: RecordTemplate) -> None:
         self.location, self._lines, self._template = location, lines, template
@@ -67,13 +72,18 @@ class JsonLinesSink:
 
 
 def _is_duplicate_response(record: OutgoingRecord, reply: Reply) -> bool:
-    """Return whether a 409 response means that the sink already has this record, and not some other conflict."""
+    """Return whether a sink's 409 ``reply`` means that the sink already has ``record``, as opposed to some other
+    conflict.
+    """
     body = reply.body.strip().lower()
     return not body or any(word in body for word in (record.id.lower().encode(), b"already", b"duplicate", b"exists"))
 
 
 class HttpSink:
-    """A sink that sends one HTTP request per record. ``{project}`` and ``{id}`` in the URL are replaced."""
+    """Delivers an outbox's records with one HTTP request per record.
+
+    ``{project}`` and ``{id}`` in the URL are replaced by the record's values.
+    """
 
     def __init__(
         self,
@@ -92,12 +102,20 @@ class HttpSink:
         self._sink_error_statuses = SINK_ERROR_STATUSES - ({HTTPStatus.NOT_FOUND} if "{project}" in url else set())
 
     async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
-        """Send the records, several projects at a time, and those of each project one after the other."""
+        """Send ``records`` to the sink.
+
+        Several projects are sent concurrently, and the records of each project are sent one after the other.
+        """
         groups: dict[str, list[OutgoingRecord]] = {}
         for record in records:
             groups.setdefault(record.project, []).append(record)
         result, waiting = DeliveryResult(), list(groups.values())
-        await asyncio.gather(*(self._send_groups(waiting[lane::IN_FLIGHT], result) for lane in range(IN_FLIGHT)))
+        await asyncio.gather(
+            *(
+                self._send_groups(waiting[lane::REQUESTS_IN_FLIGHT_MAX], result)
+                for lane in range(REQUESTS_IN_FLIGHT_MAX)
+            )
+        )
         return result
 
     async def _send_groups(self, groups: Sequence[Sequence[OutgoingRecord]], result: DeliveryResult) -> None:
@@ -113,17 +131,17 @@ class HttpSink:
         try:
             reply = await self._outside.request(self._build_request(record))
         except OutboundBlocked as error:
-            result.undelivered[record.project] = UndeliveredRecord(record.seq, HoldReason.BLOCKED, str(error))
+            result.undelivered[record.project] = UndeliveredRecord(record.seq, DeliveryHoldReason.BLOCKED, str(error))
             return
         except UnreachableError as error:
             result.problem = str(error)
             return
         status = reply.status
-        summary = f"{status} {reply.body[:ANSWER_CHARS].decode(errors='replace')}".strip()
+        summary = f"{status} {reply.body[:RESPONSE_EXCERPT_CHARS].decode(errors='replace')}".strip()
         if 200 <= status < 300 or (status == HTTPStatus.CONFLICT and _is_duplicate_response(record, reply)):
             result.delivered.append(record)
         elif 400 <= status < 500 and status not in self._sink_error_statuses:
-            result.undelivered[record.project] = UndeliveredRecord(record.seq, HoldReason.REFUSED, summary)
+            result.undelivered[record.project] = UndeliveredRecord(record.seq, DeliveryHoldReason.REFUSED, summary)
         else:
             result.problem = f"{self.location} answered {summary}"
 
@@ -134,13 +152,13 @@ class HttpSink:
             url=self.location.replace("{project}", quote(record.project)).replace("{id}", quote(record.id)),
             body=self._template.render(record.document, record.delivery),
             headers={**self._headers, "Idempotency-Key": record.id},
-            project=licensed_project(record.project),
+            project=get_project_for_license_check(record.project),
             timeout=TIMEOUT_SECONDS,
         )
 
 
 class SinkSettings(SystemSettings, frozen=True):
-    """The settings of a sink, which receives a copy of every record of one kind."""
+    """Configures a sink, which is a file or URL that receives a copy of every record of one kind."""
 
     path: NamedFile = ""
     """File that records are appended to, one JSON object per line."""

@@ -1,4 +1,7 @@
-"""Sends SLURP the record of every accepted submission. A record refers to artifacts, but never contains them."""
+"""Sends the record of every accepted submission to the outside system SLURP.
+
+A record refers to artifacts, but never contains them.
+"""
 
 from __future__ import annotations
 
@@ -10,28 +13,33 @@ from cluster.providers.outbox import RecordSource
 from cluster.providers.sinks import SinkSettings
 from swoosh import decision
 from swoosh.machine import Applied
-from swoosh.submission import SubmissionRecord
+from swoosh.submission import SlurpSubmissionRecord
 
-COUNTED_MAX = 1_000
-"""The count of a project's backlog stops here: after months without a sink, a full count would block the node for
-seconds."""
+BACKLOG_COUNT_MAX = 1_000
+"""Counting a project's undelivered submission records stops at this number.
+
+After months without a sink, a full count would block the node for seconds.
+"""
 
 
 class SubmissionRecordSource(RecordSource):
-    """Reads submission records for the outbox. Each has the sequence number of the WAL record that accepted it."""
+    """Reads submission records for the outbox.
+
+    Each record has the sequence number of the WAL record that accepted the submission.
+    """
 
     name = "slurp"
     id_field = "submission_id"
-    field_names = SubmissionRecord.__struct_fields__
+    field_names = SlurpSubmissionRecord.__struct_fields__
     text_fields = ("evidence", "window_id")
 
-    def count_after(self, project: str, after: int) -> int:
-        return sum(1 for _ in islice(self.store.submissions(project, after), COUNTED_MAX))
+    def count_records_after(self, project: str, after: int) -> int:
+        return sum(1 for _ in islice(self.store.submissions(project, after), BACKLOG_COUNT_MAX))
 
     def read_rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
         return islice(self.store.submissions(project, after), limit)
 
-    def projects_of_new_records(self, applied: Applied) -> Iterator[str]:
+    def list_projects_of_new_records(self, applied: Applied) -> Iterator[str]:
         return (submitted.project for _, submitted in applied.submissions)
 
     def build_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
@@ -43,6 +51,6 @@ class SubmissionRecordSource(RecordSource):
 
 
 class SlurpSettings(SinkSettings, frozen=True):
-    """Where to send the records of submissions: to a file, or to a URL such as SLURP's."""
+    """Says where to send the records of submissions: to a file, or to a URL such as SLURP's."""
 
     record_source: ClassVar[type[RecordSource]] = SubmissionRecordSource

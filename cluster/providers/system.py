@@ -1,7 +1,8 @@
-"""The base for the settings of outside systems. Each such system has a table in `swoosh.toml`.
+"""Defines the base for the settings of outside systems. Each such system has a table in `swoosh.toml`.
 
-A system has one module in this package and one field of ``File`` in cluster/config/file.py. The module has the class of
-its table, which validates the settings and creates the providers, and all other code that is specific to the system.
+A system has one module in this package and one field of ``File`` in cluster/config/file.py. That module has the class
+of the system's table, which validates the settings and creates the providers, and all other code that is specific to
+the system.
 """
 
 from __future__ import annotations
@@ -16,21 +17,24 @@ from cluster.providers.provider import Provider
 from cluster.runtime.exits import Redactor
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import ConfigSection
-from cluster.storage.append_file import FileLines, LineAppender
-from cluster.storage.archive import DiskFolder, OpenFolder
+from cluster.storage.append_file import FileLineAppender, LineAppender
+from cluster.storage.archive import ArchiveFolderOpener, DiskArchiveFolder
 from cluster.storage.store import Store
 from swoosh.errors import Malformed
 
-A = TypeVar("A")
-B = TypeVar("B")
+ContentT = TypeVar("ContentT")
+ParsedT = TypeVar("ParsedT")
 
 
 class ConfigFileReader(Protocol):
-    """Reads the files that configuration keys name (see cluster/config/files.py). Its errors name the key."""
+    """Reads the files that configuration keys name (see cluster/config/files.py).
+
+    Each error names the configuration key concerned.
+    """
 
     @property
     def folder(self) -> Path:
-        """The directory to which file names are relative."""
+        """Return the directory to which file names in the configuration are relative."""
         ...
 
     def read_secret(self, key: str, name: str) -> str:
@@ -43,10 +47,10 @@ class ConfigFileReader(Protocol):
 
 
 class ProviderContext(NamedTuple):
-    """What a node passes to its providers.
+    """Holds the resources that a node passes to its providers.
 
     ``redact`` removes secrets from texts that are sent out. ``license`` is the license file, and ``authorities`` is a
-    file of certificates to trust in place of the machine's own.
+    file of certificates to trust in place of the machine's own certificates.
     """
 
     node_id: str
@@ -57,16 +61,16 @@ class ProviderContext(NamedTuple):
     redact: Redactor
     license: Path = Path()
     authorities: str = ""
-    lines: Callable[[Path, int], LineAppender] = FileLines
-    folder: OpenFolder = DiskFolder
+    lines: Callable[[Path, int], LineAppender] = FileLineAppender
+    folder: ArchiveFolderOpener = DiskArchiveFolder
 
 
 class SystemSettings(ConfigSection, frozen=True):
-    """The configuration table of an outside system. If the table is left out, the system is not used."""
+    """Holds the configuration table of an outside system. If the table is left out, the system is not used."""
 
     @property
     def urls(self) -> tuple[str, ...]:
-        """The URLs that nodes are allowed to contact for this system."""
+        """Return the URLs that nodes are allowed to contact for this outside system."""
         url: str = getattr(self, "url", "")
         return (url,) if url else ()
 
@@ -75,12 +79,18 @@ class SystemSettings(ConfigSection, frozen=True):
         yield from ()
 
     def create_providers(self, host: ProviderContext) -> Iterator[Provider]:
-        """Create the providers for this system. The files that the table names must already have been opened."""
+        """Create the providers for this outside system.
+
+        The files that its configuration table names must already have been opened.
+        """
         raise NotImplementedError
 
 
-def parse_with_location(location: str, parse: Callable[[A], B], content: A) -> B:
-    """Parse the content of a file. Prefix a `Malformed` error with ``location``, which names the key and the file."""
+def parse_with_location(location: str, parse: Callable[[ContentT], ParsedT], content: ContentT) -> ParsedT:
+    """Parse a configured file's ``content`` with ``parse``.
+
+    Prefix the reason of a `Malformed` error with ``location``, which names the configuration key and the file.
+    """
     try:
         return parse(content)
     except Malformed as error:

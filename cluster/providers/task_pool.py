@@ -1,7 +1,7 @@
 """Runs a provider's requests to outside systems as tasks, a limited number at a time, each on its own schedule.
 
 When a task fails, its error is recorded, and the pause before its next run doubles. A task that succeeds returns the
-time until it is due again. A running task is never started a second time.
+time until it is due again. A task is never started again while it is still running.
 """
 
 from __future__ import annotations
@@ -17,16 +17,23 @@ from cluster.runtime.randomness import Entropy
 
 CONCURRENCY_MAX = 16
 PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 2.0, 30.0
-DOUBLINGS_MAX = 8
-"""Limits the exponent of the pause, which would become too large for a clock during a long outage."""
+PAUSE_DOUBLINGS_MAX = 8
+"""Limits how often the retry pause of a failing task is doubled.
+
+Without the limit, the pause would become too large for a clock during a long outage.
+"""
 
 
 class ProviderTaskError(Exception):
-    """Raised when an outside system breaks its protocol, or the cluster refuses a task's result."""
+    """Signals that an outside system has broken its protocol, or that the cluster has refused the result of a
+    provider's task.
+    """
 
 
 class _LastRun(NamedTuple):
-    """The last run of a task: when it may run again, how often it has failed in a row, and why."""
+    """Records the last run of a provider's task: when the task may run again, how often it has failed in a row, and
+    why.
+    """
 
     due_at: float
     failures: int
@@ -34,7 +41,7 @@ class _LastRun(NamedTuple):
 
 
 class TaskPool:
-    """Schedules and runs the named tasks of one provider during one term."""
+    """Schedules and runs the named tasks of one provider during one term of the leader."""
 
     def __init__(self, clock: Clock, entropy: Entropy, concurrency: float = CONCURRENCY_MAX) -> None:
         self._clock, self._entropy, self._concurrency = clock, entropy, concurrency
@@ -43,7 +50,10 @@ class TaskPool:
 
     @property
     def problem(self) -> str | None:
-        """The error of the first failing task by name, and the number of other failing tasks. None if none fails."""
+        """Return the error of the alphabetically first failing task, with the number of other failing tasks.
+
+        Return None if no task is failing.
+        """
         failing = sorted((name, last.error) for name, last in self._last_runs.items() if last.error is not None)
         if not failing:
             return None
@@ -52,12 +62,14 @@ class TaskPool:
 
     @property
     def running(self) -> Collection[str]:
-        """The names of the tasks that have begun and are not collected yet."""
+        """Return the names of the tasks that have been started and that `collect` has not removed yet."""
         return self._running.keys()
 
-    def select_due(self, names: Iterable[str]) -> list[str]:
-        """Return those of the named tasks that may start now: first the new ones, then those that have waited
-        longest."""
+    def select_due_tasks(self, names: Iterable[str]) -> list[str]:
+        """Return those of ``names`` whose tasks may start now.
+
+        Tasks that have never run come first, followed by the tasks that have been due longest.
+        """
         now = self._clock.monotonic()
         due_at = {name: self._last_runs[name].due_at if name in self._last_runs else -math.inf for name in names}
         return sorted(
@@ -65,20 +77,24 @@ class TaskPool:
         )
 
     def start_if_due(self, name: str, job: Callable[[], Awaitable[float]]) -> None:
-        """Start a task, unless it is running, is not due yet, or too many are running.
+        """Start ``job`` as the task ``name``, unless that task is running or not due yet, or too many tasks are
+        running.
 
-        ``job`` returns the seconds until it may be due again. If it fails, it raises ProviderTaskError, Blocked or
-        Unreachable.
+        ``job`` returns the seconds until it may be due again. If it fails, it raises ``ProviderTaskError``,
+        ``OutboundBlocked`` or ``UnreachableError``.
         """
-        if len(self._running) < self._concurrency and self.select_due([name]):
+        if len(self._running) < self._concurrency and self.select_due_tasks([name]):
             self._running[name] = asyncio.ensure_future(self._run_task(name, job))
 
     def forget(self, name: str) -> None:
-        """Forget a task that no longer exists."""
+        """Forget the schedule and the last error of the task ``name``, because that task no longer exists."""
         self._last_runs.pop(name, None)
 
     def retain(self, names: Collection[str]) -> None:
-        """Forget all tasks except the named ones. A forgotten task that is added again is due at once."""
+        """Forget the schedules of all tasks that are not in ``names``.
+
+        A forgotten task that is added again is due at once.
+        """
         self._last_runs = {name: last for name, last in self._last_runs.items() if name in names}
 
     def collect(self) -> None:
@@ -100,6 +116,6 @@ class TaskPool:
             pause, failure = PAUSE_MIN_SECONDS, str(error)
         except (ProviderTaskError, UnreachableError) as error:
             pause, failure = min(PAUSE_MAX_SECONDS, PAUSE_MIN_SECONDS * 2**failures), str(error)
-            failures = min(failures + 1, DOUBLINGS_MAX)
+            failures = min(failures + 1, PAUSE_DOUBLINGS_MAX)
         jitter = 0.5 + 0.5 * self._entropy.random() if failure else 1.0
         self._last_runs[name] = _LastRun(self._clock.monotonic() + pause * jitter, failures, failure)

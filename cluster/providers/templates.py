@@ -1,9 +1,9 @@
-"""Templates say which fields of a record a sink gets, and under which names.
+"""Implements templates, which say which fields of a record a sink gets, and under which names.
 
 A template is a table ``{name at the sink: source}``. A dot in a name creates a nested object. A source is a field of
 the record, ``delivery`` or one of its fields, ``record`` for the whole record, or a fixed text after ``=``. An empty
 table sends the whole record, with ``delivery`` beside its fields. A source that does not exist is refused when the node
-starts, so the mistake does not show only at the sink.
+starts, so that the mistake is noticed before anything reaches the sink.
 """
 
 from __future__ import annotations
@@ -13,21 +13,22 @@ from typing import Any
 
 from swoosh import canonical
 
-DELIVERY = ("seq", "timestamp", "links", "redacted")
-"""What is sent beside the record itself: its number in the project, the leader's stamp (µs since 1970), links to
-related records, and the texts that were redacted."""
+DELIVERY_FIELDS = ("seq", "timestamp", "links", "redacted")
+"""Names the metadata that is sent to a sink beside each record: the record's sequence number in its project, the
+leader's timestamp (µs since 1970), links to related records, and the paths of the redacted texts.
+"""
 
 
 class RecordTemplate:
-    """A validated mapping from the fields of a record to the JSON object that a sink gets.
+    """Maps the fields of a record to the JSON object that a sink gets.
 
-    Raises:
-        ValueError: the mapping names a source that does not exist, or puts two values in one place.
+    The constructor raises ``ValueError`` if the mapping names a source that does not exist, or puts two values in one
+    place.
     """
 
     def __init__(self, fields: Mapping[str, str], record_fields: Collection[str]) -> None:
         """Validate the mapping ``fields`` against ``record_fields``, the names of the fields that a record has."""
-        sources = {"record", "delivery", *record_fields, *(f"delivery.{name}" for name in DELIVERY)}
+        sources = {"record", "delivery", *record_fields, *(f"delivery.{name}" for name in DELIVERY_FIELDS)}
         for name, source in fields.items():
             if not all(name.split(".")):
                 raise ValueError(f"{name!r} has an empty part")
@@ -40,7 +41,7 @@ class RecordTemplate:
     def render(self, record: Mapping[str, Any], delivery: Mapping[str, Any]) -> bytes:
         """Render a record for the sink as one JSON object, with its keys sorted and without a line feed."""
         sources = {**record, "record": record, "delivery": delivery}
-        sources.update({f"delivery.{name}": delivery[name] for name in DELIVERY})
+        sources.update({f"delivery.{name}": delivery[name] for name in DELIVERY_FIELDS})
         if not self._fields:
             return canonical.encode({**record, "delivery": delivery})
         rendered: dict[str, Any] = {}

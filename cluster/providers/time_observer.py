@@ -1,8 +1,10 @@
-"""Measures how much of the log's time has really passed, so that retention does not depend on wall clocks.
+"""Measures how much of the log's time has really passed, so that the retention of records does not depend on wall
+clocks.
 
-swoosh/observed_time.py has the rules. The leader regularly writes what it has observed into the log, so an idle cluster
-leaves no gap. Every node notes when it has applied that, and can therefore continue if it becomes the leader. A process
-can vouch only for the time since its own start, and not for the time during which its machine has slept.
+swoosh/observed_time.py has the rules. The leader regularly writes the time that it has observed into the log, so an
+idle cluster leaves no gap. Every node notes when it has applied such an observation, and can therefore continue
+observing if it becomes the leader. A process can vouch only for the time since its own start, and not for the time
+during which its machine has slept.
 """
 
 from __future__ import annotations
@@ -14,12 +16,17 @@ from swoosh.entry import ObservedTimeItem
 from swoosh.machine import Applied, Machine
 from swoosh.proposal import CLUSTER
 
-_STARTING_STEPS = frozenset({"CLUSTER_RETENTION_SET", "RETENTION_SET", "CHART_ACTIVATED"})
-"""The admin who puts the first period into force decides about all earlier time. Observation begins at that step."""
+_OBSERVATION_START_TRANSITIONS = frozenset({"CLUSTER_RETENTION_SET", "RETENTION_SET", "CHART_ACTIVATED"})
+"""The observation of time begins at one of these transitions, which can put the first retention period into force.
+
+The admin who signs that step vouches for all earlier time.
+"""
 
 
 class TimeObserver:
-    """Knows up to when the log's time has been observed, and how much time this process has lived through since."""
+    """Tracks up to when the log's time has been observed by a running leader, and how long this process has been
+    running since that observation.
+    """
 
     def __init__(self, machine: Machine, store: Store, clock: Clock) -> None:
         self._machine, self._store, self._clock = machine, store, clock
@@ -30,27 +37,38 @@ class TimeObserver:
 
     @property
     def recorded(self) -> ObservedTimeItem | None:
-        """The newest observation in the log, without accepted gaps. None before the first."""
+        """Return the newest observation of time in the log, without the gaps that an admin has accepted.
+
+        Return None if the log has no observation yet.
+        """
         stored, accepted = self._store.observed_time, self._machine.registry.cluster.settings.accepted_gaps
-        return stored and observed_time.drop_accepted(stored, accepted or ())
+        return stored and observed_time.drop_accepted_gaps(stored, accepted or ())
 
     def on_applied(self, applied: Applied) -> None:
-        """Note the moment at which an observation, or the step before the first one, is applied."""
+        """Note the current moment if the ``applied`` entry holds an observation of time, or the step at which the
+        first observation begins. The next observation is measured from that moment.
+        """
         stored = self._store.observed_time
         if stored is None:
-            if any(record.transition_name in _STARTING_STEPS for record, _ in applied.records):
+            if any(record.transition_name in _OBSERVATION_START_TRANSITIONS for record, _ in applied.records):
                 self._since = self._clock.monotonic()
         elif any(note is stored for note in applied.notes):
             is_own = self._measured is not None and self._measured[0] == stored
             self._since = self._measured[1] if self._measured and is_own else self._clock.monotonic()
 
     def measure(self, now_ms: int, project: str) -> ObservedTimeItem:
-        """Return the observed time up to now. The first observation begins when ``project`` got its period."""
-        start = self.recorded or ObservedTimeItem(self._find_start_ms(project), ())
-        return observed_time.extend(start, now_ms, round((self._clock.monotonic() - self._since) * 1000))
+        """Return the observed time up to ``now_ms``.
 
-    def prepare_note(self, now_ms: int, project: str, interval_ms: int) -> ObservedTimeItem | None:
-        """Return the next note for the log, or None if the last one is up to date and younger than the interval."""
+        The first observation begins at the step that gave ``project`` its retention period.
+        """
+        start = self.recorded or ObservedTimeItem(self._find_start_ms(project), ())
+        return observed_time.extend_observed_time(start, now_ms, round((self._clock.monotonic() - self._since) * 1000))
+
+    def prepare_observation_note(self, now_ms: int, project: str, interval_ms: int) -> ObservedTimeItem | None:
+        """Return a note for the log with the time observed so far.
+
+        Return None if the last such note is up to date and younger than ``interval_ms``.
+        """
         stored = self._store.observed_time
         if stored is not None and stored == self.recorded and now_ms - stored.until_ms < interval_ms:
             return None
@@ -62,14 +80,16 @@ class TimeObserver:
         start_ms = 0
         for each in (CLUSTER, project):
             head = self._store.head(each)
-            for seq in range(head.seq if head else 0, self._store.first_seq(each) - 1, -1):
+            for seq in range(head.seq if head else 0, self._store.read_first_stored_seq(each) - 1, -1):
                 record = wal.decode_wal_record(self._store.record(each, seq) or b"")
-                if record.transition_name in _STARTING_STEPS or record.timestamp // 1000 <= start_ms:
+                if record.transition_name in _OBSERVATION_START_TRANSITIONS or record.timestamp // 1000 <= start_ms:
                     start_ms = max(start_ms, record.timestamp // 1000)
                     break
         return start_ms
 
     def build_status(self) -> list[dict[str, int]]:
-        """Build the field `time_gaps` of `GET /health`."""
+        """Build the field `time_gaps` of `GET /health`, which lists the spans of the log's time that no leader has
+        observed.
+        """
         gaps = recorded.gaps if (recorded := self.recorded) else ()
         return [{"start_ms": gap.start_ms, "end_ms": gap.end_ms} for gap in gaps]

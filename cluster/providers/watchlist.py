@@ -1,14 +1,17 @@
-"""Chooses which projects a polling loop checks next. Idle projects take turns, so their number adds no cost."""
+"""Chooses which projects a polling loop checks next.
+
+Only a few idle projects are checked in each pass, so their number adds no cost.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import islice
 
-IDLE_PER_PASS = 16
+IDLE_PROJECTS_PER_PASS = 16
 
 
-class Watchlist:
+class ProjectWatchlist:
     """Tracks active projects, which are checked in every pass, and idle projects, of which each pass checks a few."""
 
     def __init__(self) -> None:
@@ -25,7 +28,10 @@ class Watchlist:
             self._active[project] = None
 
     def mark_idle(self, project: str) -> None:
-        """Mark a project as idle. It is still checked now and then, because keys, facts and the time change, too."""
+        """Mark ``project`` as idle, so that it is checked only now and then.
+
+        Those checks are needed because keys, facts and the time change even if the project does not.
+        """
         self.drop(project)
         self._idle[project] = None
 
@@ -35,6 +41,9 @@ class Watchlist:
         self._idle.pop(project, None)
 
     def start_pass(self) -> list[str]:
-        """Return the projects to check in this pass. The projects that have been idle longest become active first."""
-        self.mark_active(list(islice(self._idle, IDLE_PER_PASS)))
+        """Begin a pass of the polling loop, and return the projects to check in it.
+
+        These are the active projects, and a few of the projects that have been idle longest, which become active.
+        """
+        self.mark_active(list(islice(self._idle, IDLE_PROJECTS_PER_PASS)))
         return list(self._active)

@@ -1,7 +1,7 @@
-"""The `[whoosh]` table of `swoosh.toml`, for callers and agents that speak WHOOSH's protocol and not SWOOSH's.
+"""Defines the `[whoosh]` table of `swoosh.toml`, for callers and agents that speak WHOOSH's protocol and not SWOOSH's.
 
-Only settings are here. http/access.py decides which callers are accepted, http/whoosh/ handles their requests, and
-providers/agents.py asks agents to fill a council.
+This module holds only the settings. http/access.py decides which callers are accepted, http/whoosh/ handles their
+requests, and providers/agents.py asks agents to fill a council.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ from swoosh.addresses import COMPONENT_CHARS, Address
 from swoosh.inputs import is_printable
 from swoosh.state import ProjectRegions
 
-PREFIX = "whoosh:"
-"""The prefix of the principals for which the nodes sign: callers and agents without keys."""
-_HOST = frozenset(ascii_letters + digits + ".-_:")
+WHOOSH_PRINCIPAL_PREFIX = "whoosh:"
+"""Begins the principal of each caller or agent that has no key of its own, and for which the nodes sign."""
+_HOST_CHARS = frozenset(ascii_letters + digits + ".-_:")
 
 
 class WhooshTable(ConfigSection, frozen=True):
-    """The WHOOSH-compatible API: who may call it, and how agents are invited to councils."""
+    """Configures the WHOOSH-compatible API: who may call it, and how agents are invited to councils."""
 
     anonymous: Live[tuple[str, ...]] = ()
     """Roles of callers without a token: any of `admin`, `developer`, `service`, `agent`."""
@@ -84,20 +84,19 @@ class WhooshTable(ConfigSection, frozen=True):
         if (self.issuer or self.audience) and not (self.jwks or self.jwt_secret):
             yield "whoosh: issuer and audience need jwks or jwt_secret; without a key, every JWT is refused"
         for origin in self.origins:
-            if not _is_origin(origin):
+            if not _is_web_origin(origin):
                 yield f"whoosh.origins: expected http(s)://host[:port] as a browser sends it, got {origin[:80]!r}"
         for pattern in self.agents:
             if not re.fullmatch(r"(?:[\w.*-]+|\[[0-9A-Fa-f:.*]+\]):(?:\d{1,5}|\*)", pattern, re.ASCII):
                 yield f"whoosh.agents: expected host:port, * allowed in both, got {pattern[:80]!r}"
         for number, entry in enumerate(self.discover, 1):  # not quoted, since a URL may have a password
-            if not parse_base_url(entry) and not _is_host_and_port(entry):
+            if not parse_base_url(entry) and not _is_host_and_port_only(entry):
                 yield f"whoosh.discover: entry {number} must be host:port or http(s)://host[:port][/path], without *"
 
     def load(self, files: ConfigFileReader) -> WhooshSettings:
-        """Open and parse the files that the keys name.
+        """Open and parse the files that the keys of the `[whoosh]` table name, and return the resulting settings.
 
-        Raises:
-            Malformed: a file has invalid content; the message begins with the key that names the file.
+        Raise ``Malformed`` if a file has invalid content. The message begins with the key that names the file.
         """
         table = replace(
             resolve_file_references(self, "whoosh", files.folder, files.read_secret),
@@ -118,7 +117,7 @@ class WhooshTable(ConfigSection, frozen=True):
         profiles: Mapping[str, RoleProfile] = {}
         if self.roles:
             profiles = parse_with_location(
-                f"whoosh.roles: {self.roles}", role_profiles.parse_profiles, files.read("whoosh.roles", self.roles)
+                f"whoosh.roles: {self.roles}", role_profiles.parse_role_profiles, files.read("whoosh.roles", self.roles)
             )
         provider = bearer_tokens.JwtProvider(keys, self.issuer, self.audience)
         access = BearerAccessConfig(tokens=tokens, anonymous=frozenset(self.anonymous), provider=provider)
@@ -126,42 +125,50 @@ class WhooshTable(ConfigSection, frozen=True):
 
 
 class WhooshSettings(WhooshTable, frozen=True):
-    """The `[whoosh]` table with its sealed files opened, and with the tokens, keys and roles parsed from its files."""
+    """Holds the `[whoosh]` table with its sealed files opened, and with the tokens, keys and roles parsed from its
+    files.
+    """
 
     access: BearerAccessConfig = BearerAccessConfig()
-    """Which callers are accepted."""
+    """Says which callers of WHOOSH's routes are accepted."""
     profiles: Mapping[str, RoleProfile] = MappingProxyType({})
-    """The roles that this node can describe, by name."""
+    """Holds the profiles of the council roles in this node's role file, by name."""
 
 
-CLOSED = WhooshSettings()
-"""With these settings, no caller is accepted and no agent is invited."""
+DISABLED_WHOOSH_SETTINGS = WhooshSettings()
+"""With these default settings, no caller of WHOOSH's routes is accepted and no agent is invited to a council."""
 
 
 def parse_base_url(endpoint: str) -> str | None:
-    """Return an agent's base URL, rebuilt from its parts, or None if it is not a plain http(s)://host:port/path.
+    """Return an agent's base URL, rebuilt from the parts of ``endpoint``.
 
-    The address that is checked must be the one that is used, even if another parser would read the text differently.
+    Return None unless ``endpoint`` is a plain http(s)://host:port/path.
+
+    Rebuilding ensures that the address that was checked is also the address that is used, even if another parser would
+    read the text differently.
     """
     try:
         parts = urlsplit(endpoint)
         host, port = parts.hostname or "", parts.port
     except ValueError:
         return None
-    is_plain = is_printable(endpoint) and host and _HOST.issuperset(host) and port != 0
+    is_plain = is_printable(endpoint) and host and _HOST_CHARS.issuperset(host) and port != 0
     has_more = "@" in parts.netloc or parts.query or parts.fragment
     if parts.scheme not in ("http", "https") or not is_plain or has_more:
         return None
     return f"{parts.scheme}://{extract_host_and_port(endpoint)}{parts.path.rstrip('/')}"
 
 
-def project_name(project_id: str, regions: ProjectRegions) -> str:
-    """Return the project's name from the newest request for its council, else from its creation, else its id."""
+def get_project_name(project_id: str, regions: ProjectRegions) -> str:
+    """Return the project's name from the newest request for its council.
+
+    If that request gave no name, return the name given at the project's creation, or else ``project_id``.
+    """
     formations = (regions.council.formation, regions.meta.formation)
     return next((each.project_name for each in formations if each is not None and each.project_name), project_id)
 
 
-def council_address(project_id: str, agent_id: str = "any", role: str = "any", task: str = "council") -> str:
+def format_council_address(project_id: str, agent_id: str = "any", role: str = "any", task: str = "council") -> str:
     """Return the UCXL address of a council's data. Characters that an address may not contain become hyphens."""
     agent, part, project, what = (_sanitize_component(each) for each in (agent_id, role, project_id, task))
     return str(Address(agent, part, project, what, "*^", ""))
@@ -171,11 +178,11 @@ def _sanitize_component(text: str) -> str:
     return "".join(each if each in COMPONENT_CHARS else "-" for each in text)
 
 
-def _is_host_and_port(text: str) -> bool:
+def _is_host_and_port_only(text: str) -> bool:
     return "/" not in text and parse_base_url(f"http://{text}") == f"http://{text.lower()}"
 
 
-def _is_origin(text: str) -> bool:
+def _is_web_origin(text: str) -> bool:
     """Return whether a text is a web origin as browsers send it: lower case, and no path, wildcard or default port."""
     if not is_http_url(text):
         return False

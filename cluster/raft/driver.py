@@ -47,12 +47,12 @@ from cluster.raft.interfaces import (
 from cluster.raft.journal import Journal, RaftEntry
 from cluster.raft.message_filter import InvalidPeerMessage, MessageFilter
 from cluster.raft.reads import LinearizableReads, NoQuorum, NotLeader, ReadUnavailable
-from cluster.raft.replica import Replica, Role, Timing, payload_of
+from cluster.raft.replica import RaftTiming, Replica, Role, extract_entry_payload
 from cluster.raft.retention import DEFAULT_LOG_LIMITS, LogLimits, LogRetention
-from cluster.raft.skew import PROBE_SECONDS, PROBE_SECONDS_MAX, ClockSkew
-from cluster.raft.slow_disk import DiskStall
+from cluster.raft.skew import PROBE_SECONDS, PROBE_SECONDS_MAX, ClockSkewMonitor
+from cluster.raft.slow_disk import DiskStallBuffer
 from cluster.raft.stamps import EntryStamps
-from cluster.raft.store_identities import DOCUMENT, PeerStores
+from cluster.raft.store_identities import PEER_STORES_DOCUMENT_KEY, PeerStores
 from cluster.raft.transfer import LeadershipTransfer
 from cluster.raft.wire import Hello, RaftMessage
 from cluster.runtime import exits
@@ -68,25 +68,29 @@ __all__ = [
     "NotLeader",
     "PeerStatus",
     "Raft",
+    "RaftTiming",
     "RaftTransport",
     "ReadUnavailable",
     "Role",
     "StateMachine",
-    "Timing",
 ]
 
-REPLAY_ENTRIES = 64
-"""Entries applied at start before other tasks on the loop get a turn."""
-EARLY_SECONDS = 0.001
-"""An event loop that counts milliseconds may call back this much too early."""
+REPLAY_ENTRIES_PER_SLICE = 64
+"""At the node's start, this many committed log entries are applied before other tasks on the event loop get a turn."""
+TIMER_TOLERANCE_SECONDS = 0.001
+"""An event loop that counts in milliseconds may run a timer this many seconds too early, so timers are set later by
+this amount.
+"""
 WITNESS_SYNC_SECONDS = 60.0
-MEMBERS_CHANGE = "the members of the cluster are changing"
-WITHOUT_CORE = frozenset({"clock", "clock_ok"})
-"""Messages that a stalled node handles at once."""
+MEMBERS_CHANGING_REASON = "the members of the cluster are changing"
+MESSAGE_TYPES_HANDLED_WHILE_STALLED = frozenset({"clock", "clock_ok"})
+"""A node handles messages of these types at once, even while it waits for a slow disk, because they do not involve
+the Raft core.
+"""
 
 _log = structlog.get_logger(__name__)
 
-_COMMIT_RESULTS = {
+_COMMIT_RESULT_BY_FAIL_REASON = {
     FAIL_REASON.SUCCESS: CommitResult.COMMITTED,
     FAIL_REASON.QUEUE_FULL: CommitResult.REFUSED,
     FAIL_REASON.MISSING_LEADER: CommitResult.REFUSED,
@@ -113,7 +117,7 @@ class Raft:
         log_time: LogTime,
         clock: Clock,
         entropy: Entropy,
-        timing: Timing,
+        timing: RaftTiming,
         identity: ClusterIdentity,
         applied: int,
         keep: LogLimits = DEFAULT_LOG_LIMITS,
@@ -138,7 +142,7 @@ class Raft:
         if not journal.continues_from(applied):
             log = (journal.first_index, journal.last_index)
             exits.exit_fatally(ExitCode.DAMAGED, "the log does not reach the state", log=log, applied=applied)
-        journal.on_written = self._on_written
+        journal.on_written = self._on_journal_written
         self._queue = make_queue(self)
         self._handlers: dict[str, Callable[[str, RaftMessage], None]] = {}
         self._build_group()
@@ -155,7 +159,7 @@ class Raft:
         self._probed_at = self._witnessed_at = clock.monotonic()
 
     def _build_group(self) -> None:
-        """Build every part that depends on who the members are."""
+        """Build every part of Raft that depends on who the cluster's members are."""
         me, journal, transport = self.me, self._journal, self._transport
         clock, entropy, timing, log_time = self._clock, self._entropy, self._timing, self._log_time
         self.peer_ids = tuple(sorted(set(self._voters) - {me}))
@@ -164,16 +168,16 @@ class Raft:
             entropy=entropy, timing=timing, apply=self._apply_entry, on_elected=self._notify_role_change,
             on_behind=self._on_lagging,
         )  # fmt: skip
-        self._skew = ClockSkew(
+        self._skew = ClockSkewMonitor(
             peers=self.peer_ids, send_raw=transport.send_raw, clock=clock, limit_us=timing.skew_max_us
         )
-        self._stall = DiskStall(journal, clock=clock, send_raw=transport.send_raw, reset=transport.reset)
-        self._members = PeerStores.decode(self.peer_ids, journal.read_document(DOCUMENT))
-        journal.register_document(DOCUMENT, self._members.encode)
+        self._stall = DiskStallBuffer(journal, clock=clock, send_raw=transport.send_raw, reset=transport.reset)
+        self._members = PeerStores.decode(self.peer_ids, journal.read_document(PEER_STORES_DOCUMENT_KEY))
+        journal.register_document(PEER_STORES_DOCUMENT_KEY, self._members.encode)
         self._stamps = EntryStamps(self._core, journal, self._skew, log_time, self._queue, self._members, clock, timing)
         self._guard = MessageFilter(
             self._core, journal, me=me, peers=self.peer_ids, members=self._members, send_raw=transport.send_raw,
-            stamp_of=log_time.stamp_of, latest_stamp=self._stamps.latest_acceptable,
+            stamp_of=log_time.read_payload_stamp_us, latest_stamp=self._stamps.compute_latest_acceptable_stamp_us,
             skew=self._skew, stall=self._stall, clock=clock, entropy=entropy, timing=timing,
         )  # fmt: skip
         self.reads = LinearizableReads(
@@ -181,7 +185,12 @@ class Raft:
             send_raw=transport.send_raw, request_tick=self.request_tick, clock=clock, timing=timing,
         )  # fmt: skip
         self._transfer = LeadershipTransfer(
-            self._core, journal, successors=self.successors, request_tick=self.request_tick, clock=clock, timing=timing
+            self._core,
+            journal,
+            successors=self.list_possible_successors,
+            request_tick=self.request_tick,
+            clock=clock,
+            timing=timing,
         )
         self.retention = LogRetention(
             self._core, journal, send_raw=transport.send_raw, clock=clock, keep=self._keep, install=self._install
@@ -199,16 +208,18 @@ class Raft:
     # --- start and stop -----------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Apply the entries that are known to be committed and not yet applied, and then take part in the group."""
+        """Apply the entries that are known to be committed and not yet applied, and then take part in the Raft
+        group.
+        """
         await self._replay_committed()
-        self._core.reset_election()
+        self._core.reset_election_timer()
         self._is_running = True
         self._machine.on_role(*self._last_role)
         await self._transport.start()
         self._on_timer()
 
     async def stop(self) -> None:
-        """Leave the group, sync the log, and report open proposals as UNKNOWN. The caller closes the store."""
+        """Leave the Raft group, sync the log, and report open proposals as UNKNOWN. The caller closes the store."""
         self._is_running = False
         if self._timer is not None:
             self._timer.cancel()
@@ -217,7 +228,9 @@ class Raft:
         self._fail_pending(f"{self.me} is stopping")
 
     def _fail_pending(self, reason: str) -> None:
-        """End the leadership transfer, the reads and the proposals that wait for this group."""
+        """End any transfer of leadership, refuse the waiting reads with ``reason``, and report the waiting
+        proposals as UNKNOWN.
+        """
         self._transfer.stop()
         self.reads.close(reason)
         proposals, self._proposals = self._proposals, {}
@@ -225,12 +238,17 @@ class Raft:
             done(CommitResult.UNKNOWN, None)
 
     async def _replay_committed(self) -> None:
-        """Apply old entries in slices. The core would apply all of them in one tick and miss its heartbeats."""
+        """At the node's start, apply the committed entries that the state lacks, in slices.
+
+        The Raft core would apply all of them in one tick, and would miss its heartbeats meanwhile.
+        """
         journal, commit = self._journal, max(self._journal.getRaftCommitIndex(), self._applied_at_start)
         applied, epoch = self._applied_at_start, self._identity.config_epoch
         while applied < commit and self._may_apply():
-            applied = self._apply_stored(applied, min(commit, applied + REPLAY_ENTRIES - applied % REPLAY_ENTRIES))
-            if applied % REPLAY_ENTRIES == 0:
+            applied = self._apply_stored_entries(
+                applied, min(commit, applied + REPLAY_ENTRIES_PER_SLICE - applied % REPLAY_ENTRIES_PER_SLICE)
+            )
+            if applied % REPLAY_ENTRIES_PER_SLICE == 0:
                 await self._clock.sleep(0)
         if self._is_sealed or self._identity.config_epoch != epoch:
             self._restart_group(applied)
@@ -242,11 +260,16 @@ class Raft:
     def _may_apply(self) -> bool:
         return self.suspended is None and not self._is_sealed
 
-    def _apply_stored(self, applied: int, last: int) -> int:
-        """Apply committed entries without the core, up to `last` or a seal. Return the last index that was applied."""
+    def _apply_stored_entries(self, applied: int, last: int) -> int:
+        """Apply the committed entries after the index ``applied``, without using the Raft core.
+
+        Stop at the index ``last``, or at an entry that ends the membership configuration.
+
+        Return the last index that was applied.
+        """
         while applied < last and self._may_apply():
             command, applied, term = self._journal.entry(applied + 1)
-            self._apply_entry(applied, term, payload_of(command))
+            self._apply_entry(applied, term, extract_entry_payload(command))
         return applied
 
     def _apply_entry(self, index: int, term: int, payload: bytes | None) -> object:
@@ -258,7 +281,10 @@ class Raft:
     # --- ticks --------------------------------------------------------------------------------------------------------
 
     def request_tick(self) -> None:
-        """Schedule a tick for when the running callback is done, because a proposal or a read waits."""
+        """Schedule a tick of Raft to run right after the current callback.
+
+        Call this when a proposal or a read is waiting.
+        """
         if not self._is_tick_requested:
             self._is_tick_requested = True
             self._clock.call_later(0, self._tick)
@@ -266,17 +292,21 @@ class Raft:
     def _on_timer(self) -> None:
         self._timer = None
         try:
-            self._on_written()  # the writer's signal can get lost between two writes
+            self._on_journal_written()  # the writer's signal can get lost between two writes
         except Exception as error:
             exits.exit_on_unhandled_error("unexpected exception in Raft's timer", error)
         self._tick()
 
-    def _set_timer(self) -> None:
+    def _schedule_next_tick(self) -> None:
         """Schedule the next tick: soon while work is in flight, and otherwise when a heartbeat or probe is due."""
         now, soon = self._clock.monotonic(), self._timing.heartbeat / 2
         at = now + soon
         if not (self._stall.is_stalled or self._queue.has_pending() or self.commit_index < self.last_index):
-            at = max(at, min(self._core.next_deadline(), self._probed_at + PROBE_SECONDS_MAX) + EARLY_SECONDS)
+            at = max(
+                at,
+                min(self._core.get_next_timer_deadline(), self._probed_at + PROBE_SECONDS_MAX)
+                + TIMER_TOLERANCE_SECONDS,
+            )
         if self._timer is not None:
             if self._timer_at <= now + soon or self._timer_at == at:
                 return
@@ -297,12 +327,13 @@ class Raft:
                 self._core.send_empty_heartbeats()
         except Exception as error:
             exits.exit_on_unhandled_error("unexpected exception in a tick of Raft", error)
-        self._set_timer()
+        self._schedule_next_tick()
 
     def _run_periodic_tasks(self) -> None:
-        """Ask the peers for their time, and have the witness synced, whenever either is due.
+        """Ask the peers for their time, and have the witness file synced, whenever either is due.
 
-        The clock probes also keep the links open. Where messages come anyway, a probe leaves with the response to one.
+        The clock probes also keep the links to the peers open. If a peer sends messages anyway, the probe is sent
+        together with a response.
         """
         now = self._clock.monotonic()
         if now - self._probed_at >= PROBE_SECONDS:
@@ -313,13 +344,13 @@ class Raft:
             self._hand_over_to_slower_clock()
         if now - self._witnessed_at >= WITNESS_SYNC_SECONDS:
             self._witnessed_at = now
-            self._journal.sync_witness()
+            self._journal.request_witness_sync()
 
-    def _on_written(self) -> None:
-        """Resume after a slow sync of the journal, and handle the messages that waited for it.
+    def _on_journal_written(self) -> None:
+        """Resume Raft after a slow sync of the journal, and handle the messages that waited for the sync.
 
-        The signal also comes for barriers that ended in time, among them the first one at start; then there is nothing
-        to do.
+        This is also called for syncs that finished in time, including the first sync at the node's start, and then does
+        nothing.
         """
         if not self._is_running or not self._stall.is_stalled or (ended := self._stall.end_if_durable()) is None:
             return
@@ -370,8 +401,15 @@ class Raft:
     # --- proposals ----------------------------------------------------------------------------------------------------
 
     def _append_proposal(self) -> None:
-        """Append at most one entry per tick, so that other tasks on the loop get a turn in between."""
-        if not self._queue.has_pending() or not self._may_append() or (stamp := self._stamps.next_stamp()) is None:
+        """Append the next log entry from the proposal queue, if the leader may append now.
+
+        At most one entry is appended per tick, so that other tasks on the event loop get a turn in between.
+        """
+        if (
+            not self._queue.has_pending()
+            or not self._may_append()
+            or (stamp := self._stamps.choose_next_stamp_us()) is None
+        ):
             return
         entry = self._queue.next_entry(self.term, stamp)
         if entry is not None:
@@ -379,9 +417,12 @@ class Raft:
             self._core.append(payload, self._register_proposal(done))
 
     def _may_append(self) -> bool:
-        """Return whether the leader may append: no entry is in flight, no transfer runs, and its state is complete.
+        """Return whether this node may append a log entry as the leader now.
 
-        Proposals that arrive while an entry is in flight share the next one, and with it one sync and one round trip.
+        It may if no entry is in flight, no transfer of leadership is running, and its state includes all earlier terms.
+
+        Proposals that arrive while an entry is in flight share the next entry, and so share one sync and one round
+        trip.
         """
         if self.role is not Role.LEADER or self._transfer.is_running or self.suspended is not None:
             return False
@@ -390,13 +431,13 @@ class Raft:
     def _has_applied_current_term(self) -> bool:
         """Return whether this node has applied an entry of the current term.
 
-        Before that, the state may lack entries that an earlier leader committed and acknowledged, since no commit index
-        of this term covers them yet.
+        Until it has, its state may lack entries that an earlier leader committed and acknowledged, since no commit
+        index of the current term covers them yet.
         """
         return self._journal.term_at(self.applied_index) == self.term
 
     def _register_proposal(self, done: ProposalCallback) -> Callable[[object, int], None]:
-        """Register a proposal's `done`, and return the callback for the core.
+        """Register the callback `done` for a proposal's result, and return the callback to pass to the Raft core.
 
         An exception in `done` ends the process.
         """
@@ -405,7 +446,7 @@ class Raft:
 
         def report(result: object, reason: int) -> None:
             if self._proposals.pop(number, None) is not None:
-                done(_COMMIT_RESULTS[reason], result)
+                done(_COMMIT_RESULT_BY_FAIL_REASON[reason], result)
 
         return report
 
@@ -413,22 +454,26 @@ class Raft:
 
     @property
     def is_voter(self) -> bool:
-        """Whether this node is a member of the newest configuration that it knows, and has durably entered it."""
+        """Return whether this node is a member of the newest membership configuration that it knows, and has
+        durably entered that configuration.
+        """
         return self.me in self._voters and self._identity.config_epoch == self._journal.epoch
 
     @property
     def _is_sealed(self) -> bool:
-        """Whether a seal is applied, and the log has not entered the next configuration yet."""
+        """Return whether an applied entry has ended the membership configuration, and the journal has not entered
+        the next configuration yet.
+        """
         return self._identity.config_epoch > self._journal.epoch
 
     def seal(self, identity: ClusterIdentity, members: tuple[str, ...]) -> None:
-        """End the current configuration, because the entry being applied names other members.
+        """End the current membership configuration, because the entry being applied names other ``members``.
 
         The old Raft group applies no more entries and answers no more reads.
         """
         self._identity, self._voters = identity, members
         self._core.suspend()
-        self.reads.close(MEMBERS_CHANGE)
+        self.reads.close(MEMBERS_CHANGING_REASON)
 
     def _restart_group(self, applied: int) -> None:
         """Rebuild the Raft group from the journal as a restart would, with the members that the applied state names."""
@@ -437,7 +482,7 @@ class Raft:
             self._journal.enter_configuration(self._identity.config_epoch, applied)
             exits.failpoint("members.entered")
             _log.info("members changed", members=self._voters, epoch=self._journal.epoch, index=applied)
-        self._fail_pending(MEMBERS_CHANGE)
+        self._fail_pending(MEMBERS_CHANGING_REASON)
         self._hellos.clear()
         self._build_group()
         self._core.resume(applied)
@@ -450,21 +495,23 @@ class Raft:
             self.request_tick()
 
     def read_committed(self, first: int, last: int) -> list[RaftEntry]:
-        """Return a batch of the applied entries from `first` to at most `last`, for a node outside the group.
+        """Return a batch of the applied log entries from the index `first` to at most `last`, for a node outside the
+        Raft group.
 
         The list is empty if the log does not hold the entry `first`.
         """
         start, end = self._journal.first_index, min(last, self.applied_index) + 1
         return self._journal[first - start : end - start] if start <= first < end else []
 
-    def apply_fetched(self, entries: Sequence[RaftEntry]) -> None:
-        """Store and apply entries that `read_committed` has returned on another node.
+    def apply_fetched_entries(self, entries: Sequence[RaftEntry]) -> None:
+        """Store and apply committed ``entries`` that `read_committed` has returned on another node.
 
-        The first entry must be the last one that is applied here, and none may come after a seal.
+        The first entry must be the last entry that this node has applied. No entry may follow an entry that ends a
+        membership configuration.
         """
         was_voter = self.is_voter
-        self._journal.add_committed(entries)
-        applied = self._apply_stored(self.applied_index, entries[-1][1])
+        self._journal.add_committed_entries(entries)
+        applied = self._apply_stored_entries(self.applied_index, entries[-1][1])
         if was_voter or self._is_sealed:  # a core that takes part must not find its log changed
             self._restart_group(applied)
         else:
@@ -472,11 +519,11 @@ class Raft:
             self.reads.tick()
 
     def sync(self) -> None:
-        """Make the applied state durable, so that a restart needs no leader to reach it again."""
+        """Sync the journal and the applied state to disk, so that a restart can reach this state without a leader."""
         self._journal.sync()
 
     def has_recent_leader(self) -> bool:
-        """Return whether this node is the leader, or has heard from one within the shortest election timeout."""
+        """Return whether this node is the leader, or has heard from a leader within the shortest election timeout."""
         return self.role is Role.LEADER or self._guard.elections.has_recent_leader()
 
     # --- cutting the log ----------------------------------------------------------------------------------------------
@@ -485,8 +532,9 @@ class Raft:
         self.retention.notify_behind(peer)
 
     def compact(self, behind: int) -> None:
-        """Delete the log entries that a checked snapshot at the index `behind` covers, except those that are
-        retained."""
+        """Delete the log entries that a verified snapshot at the index `behind` covers, except the entries that
+        `LogRetention` keeps for peers.
+        """
         if self._is_running and self.retention.compact(behind, self.applied_index):
             self.request_tick()
 
@@ -500,8 +548,8 @@ class Raft:
 
     # --- called by the transport --------------------------------------------------------------------------------------
 
-    def local_hello(self) -> Hello:
-        """Build the first message for a new link, which says who this node is and how far its log reaches."""
+    def build_local_hello(self) -> Hello:
+        """Build the first message for a new link to a peer, which says who this node is and how far its log reaches."""
         journal = self._journal
         return Hello(
             **asdict(self._identity),
@@ -510,18 +558,21 @@ class Raft:
             boots=journal.boots,
             barrier_seq=journal.sequence,
             rejoining=journal.rejoining,
-            seen=dict(self._guard.known_stores()),
+            seen=dict(self._guard.build_store_report()),
             term=self.term,
             last_index=journal.last_index,
             last_term=journal.last_term,
         )
 
     def on_hello(self, peer_id: str, hello: Hello) -> str | None:
-        """Check a peer's hello. Return None if it has the same cluster and configuration, and otherwise what differs.
+        """Check the first message of a peer's link.
 
-        A hello may be older than what this node has heard since it was sent. So a store that seems to have lost data
-        only loses its link here. Its own node decides whether data is lost, by comparing its store with what our hello
-        says about it.
+        Return None if the peer has the same cluster and membership configuration, and otherwise a description of the
+        difference.
+
+        A hello may be older than what this node has since learned about the peer. So a peer whose store seems to have
+        lost data only loses its link here. The peer itself decides whether data is lost, by comparing its store with
+        what this node's hello says about that store.
         """
         if peer_id not in self.peer_ids or hello.node != peer_id:
             return f"{hello.node} (by certificate {peer_id}) is not a peer of {self.me}"
@@ -544,14 +595,14 @@ class Raft:
             self._journal.sync()
         if not self._members.has_accepted_store(peer_id):
             _log.warning("peer does not count", peer=peer_id, incarnation=hello.incarnation, rejoining=hello.rejoining)
-        self._transport._onNodeConnected(self._core.library_node(peer_id))
+        self._transport._onNodeConnected(self._core.get_library_node(peer_id))
         self._skew.probe(peer_id)
         self.request_tick()
 
     def on_disconnected(self, peer_id: str) -> None:
         self._hellos.pop(peer_id, None)
         self._stall.forget(peer_id)
-        self._transport._onNodeDisconnected(self._core.library_node(peer_id))
+        self._transport._onNodeDisconnected(self._core.get_library_node(peer_id))
         self._core.reset_peer_progress(peer_id)
         self._members.on_disconnected(peer_id)
         self._skew.forget(peer_id)
@@ -559,7 +610,7 @@ class Raft:
 
     def on_message(self, peer_id: str, message: RaftMessage) -> None:
         """Handle one message that `wire.check_message` has accepted."""
-        if message["type"] not in WITHOUT_CORE and self._stall.hold_if_stalled(peer_id, message):
+        if message["type"] not in MESSAGE_TYPES_HANDLED_WHILE_STALLED and self._stall.hold_if_stalled(peer_id, message):
             return
         handler = self._handlers.get(message["type"])
         if handler is not None:
@@ -587,14 +638,15 @@ class Raft:
     def send_message(self, peer_id: str, message: RaftMessage) -> bool:
         """Send a peer a message that is not part of consensus.
 
-        Return False if it was not sent; even so it may be lost.
+        Return whether the message was sent. Even a sent message may be lost.
         """
         return self._transport.send_raw(peer_id, message)
 
     def suspend(self, reason: str) -> None:
-        """Stop applying, appending and serving in this process, and hand leadership over.
+        """Stop applying, appending and serving for the rest of this process, and hand leadership over.
 
-        The node still stores entries and votes: its copy of the log is good, only its computed state is not trusted.
+        The node still stores entries and votes, because its copy of the log is good, and only its computed state is not
+        trusted.
         """
         if self.suspended is None:
             _log.error("suspended", reason=reason, applied=self.applied_index)
@@ -608,11 +660,14 @@ class Raft:
     # --- replaced stores ----------------------------------------------------------------------------------------------
 
     def set_accepted_stores(self, incarnations: Mapping[str, str]) -> None:
-        """Set the accepted store of each member, as the applied state names it, or "" where none was ever replaced.
+        """Set the accepted store of each member, as the applied state names it.
 
-        Call it before `start`, and after every applied entry that changes it. It ends this node's own rejoining, or
-        stops the node (MISCONFIGURED) if another store has taken its place. At start only the last store named counts,
-        since the state may be older than the stores.
+        ``incarnations`` has "" for a member whose store was never replaced.
+
+        Call this before `start`, and after every applied entry that changes the accepted stores. If this node's own
+        store is now accepted, its rejoining ends. If another store was accepted in its place, the node stops
+        (MISCONFIGURED). During the replay at the start, only the last accepted store of each member counts, since the
+        earlier state may be older than the stores.
         """
         self._accepted |= {node: incarnation for node, incarnation in incarnations.items() if incarnation}
         if self._is_running and not self._is_sealed:
@@ -637,21 +692,23 @@ class Raft:
 
     @property
     def rejoining(self) -> bool:
-        """Whether this node's store replaces a lost one and is not accepted yet."""
+        """Return whether this node's store replaces a lost store, and the members have not accepted it yet."""
         return self._journal.rejoining
 
     def rejoining_stores(self) -> dict[str, str]:
-        """Return {member: incarnation} for the connected peers whose new stores wait to be accepted."""
+        """Return, by member, the store incarnation of each connected peer whose new store waits to be accepted."""
         return self._members.rejoining_stores()
 
     # --- handing over -------------------------------------------------------------------------------------------------
 
     async def transfer_leadership(self, to: str | None) -> bool | None:
-        """Transfer leadership to `to`, or to the most up-to-date peer. Return True once this node no longer leads.
+        """Transfer leadership to the member `to`, or to the most up-to-date peer if `to` is None.
 
-        Meanwhile nothing is appended, and entries in flight are committed first. Return False, and goes on leading, if
-        no other member could lead, or an election timeout passed without success; also if this node does not lead.
-        Return None if a peer was already asked to campaign: it may still take over.
+        During the transfer nothing is appended, and entries in flight are committed first.
+
+        Return True once this node no longer leads. Return False if this node is not the leader, if no other member
+        could lead, or if an election timeout has passed without success. A leader then goes on leading. Return None if
+        the outcome is open, because a peer was already asked to campaign and may still take over.
         """
         candidates = self.peer_ids if to is None else {to} & set(self.peer_ids)
         if self.role is not Role.LEADER or not candidates:
@@ -663,10 +720,10 @@ class Raft:
         if self.role is not Role.LEADER or self._transfer.is_running:
             return
         is_off = self._skew.is_own_clock_off()
-        if not (is_off or self.suspended) or not self.successors():
+        if not (is_off or self.suspended) or not self.list_possible_successors():
             return
         if is_off:
-            _log.warning("clock off, handing over", from_median_us=self._skew.offset_from_median_us())
+            _log.warning("clock off, handing over", from_median_us=self._skew.compute_own_offset_us())
         else:
             _log.warning("suspended, handing over", reason=self.suspended)
         self._transfer.start()
@@ -674,15 +731,15 @@ class Raft:
     def _hand_over_to_slower_clock(self) -> None:
         """Transfer leadership to a peer with a slower clock, if a majority would refuse this leader's timestamps.
 
-        Nobody knows which of two differing clocks is right, but both nodes accept the timestamps of the slower one.
+        Nobody knows which of two differing clocks is right, but both nodes accept the timestamps of the slower clock.
         """
-        if self.role is not Role.LEADER or self._transfer.is_running or not self._stamps.would_be_refused():
+        if self.role is not Role.LEADER or self._transfer.is_running or not self._stamps.would_own_stamp_be_refused():
             return
-        if successor := self._skew.find_slowest_peer(self.successors(), self._timing.ahead_max_us):
+        if successor := self._skew.find_slowest_peer(self.list_possible_successors(), self._timing.ahead_max_us):
             _log.warning("clocks differ, handing over", to=successor)
             self._transfer.start(successor)
 
-    def successors(self) -> list[str]:
+    def list_possible_successors(self) -> list[str]:
         """Return the members that could lead in this node's place, as far as this node knows."""
         hellos = self.hellos()
         able = (peer for peer in self._core.connected_peers() if peer not in hellos or self._may_lead(hellos[peer]))
@@ -702,12 +759,12 @@ class Raft:
 
     @property
     def leader(self) -> str | None:
-        """The member that this node believes to be the leader. It may be wrong."""
+        """Return the member that this node believes to be the leader, or None. The belief may be outdated."""
         return self._last_role[2]
 
     @property
     def stalled_s(self) -> float | None:
-        """Seconds for which this node has been waiting for its disk; None if it is not waiting."""
+        """Return the seconds for which this node has been waiting for its disk, or None if it is not waiting."""
         return self._stall.seconds
 
     @property
@@ -728,17 +785,21 @@ class Raft:
 
     @property
     def clock_ok(self) -> bool:
-        """Whether the clocks are good enough for this node to make decisions that depend on time."""
+        """Return whether the members' clocks agree well enough for this node to make decisions that depend on time."""
         return self.clock_problem is None
 
     @property
     def clock_problem(self) -> str | None:
-        """What is wrong with the clocks, so that this node may make no decision that depends on time, or None."""
+        """Return the problem with the members' clocks that keeps this node from making decisions that depend on
+        time, or None if there is no problem.
+        """
         return self._stamps.describe_problem(self.me)
 
     @property
     def log_ahead_us(self) -> int:
-        """How far the newest entry is ahead of this node's clock, in microseconds; 0 if it is not."""
+        """Return by how many microseconds the newest log entry's timestamp is ahead of this node's clock, or 0 if
+        it is not ahead.
+        """
         return self._stamps.ahead_us
 
     def read_payloads(self, index: int) -> list[tuple[int, int, bytes | None]]:
@@ -748,15 +809,15 @@ class Raft:
         """
         position = index - self._journal.first_index
         entries = self._journal[position : len(self._journal)] if position >= 0 else []
-        return [(at, term, payload_of(command)) for command, at, term in entries]
+        return [(at, term, extract_entry_payload(command)) for command, at, term in entries]
 
     def peers(self) -> list[PeerStatus]:
         """Return the status of every peer, connected or not, in the order of their ids."""
         links = self._transport.peers()
         now = self._clock.monotonic()
-        return [self._peer_status(peer, links.get(peer), now) for peer in self.peer_ids]
+        return [self._build_peer_status(peer, links.get(peer), now) for peer in self.peer_ids]
 
-    def _peer_status(self, peer: str, link: PeerLink | None, now: float) -> PeerStatus:
+    def _build_peer_status(self, peer: str, link: PeerLink | None, now: float) -> PeerStatus:
         match = self._core.match_index(peer) if self.role is Role.LEADER else 0
         never = link is None or link.last_heard == float("-inf")
         linked = self._members.linked_store(peer)
@@ -771,32 +832,33 @@ class Raft:
             incarnation=linked.incarnation if linked else None,
         )
 
-    def is_current(self) -> bool:
-        """Return whether this node has applied everything committed, as far as a leader with a majority has
-        reported."""
+    def is_state_current(self) -> bool:
+        """Return whether this node has applied every committed entry, as far as it knows from a leader that is in
+        contact with a majority.
+        """
         if self.stalled_s is not None or not self.has_quorum_contact() or not self._has_applied_current_term():
             return False
         if self.role is Role.LEADER:
             return self.applied_index >= self.commit_index
         return self._guard.elections.has_recent_leader() and self.applied_index >= self._guard.leader_commit
 
-    def current_at(self) -> float:
-        """Return when this node's applied state was last known to be current, in seconds of uptime.
+    def get_state_current_time(self) -> float:
+        """Return when this node's applied state was last known to be up to date, in seconds of uptime.
 
-        The result is meaningful only while `is_current` returns True.
+        The result is meaningful only while `is_state_current` returns True.
         """
         leader = self.leader
-        asked_leader = float("inf") if leader in (None, self.me) else self._skew.last_answered_probe_at(leader)
-        return min(self.last_majority_contact(), asked_leader)
+        asked_leader = float("inf") if leader in (None, self.me) else self._skew.get_last_answered_probe_time(leader)
+        return min(self.get_last_majority_contact_time(), asked_leader)
 
-    def last_majority_contact(self) -> float:
+    def get_last_majority_contact_time(self) -> float:
         """Return when this node last had contact with a majority, in seconds of uptime.
 
-        The time is that of the probe, not of the response. So a pause of this process or a slow network can only make
-        the contact look older than it is.
+        The time is that at which the answered clock probes were sent, and not that of their responses. So a pause of
+        this process or a slow network can only make the contact look older than it is.
         """
         asked = sorted(
-            map(self._skew.last_answered_probe_at, filter(self._members.has_accepted_store, self.peer_ids)),
+            map(self._skew.get_last_answered_probe_time, filter(self._members.has_accepted_store, self.peer_ids)),
             reverse=True,
         )
         others = (len(self.peer_ids) + 1) // 2 + self.rejoining

@@ -1,8 +1,9 @@
-"""Decides whether this node may start an election, which PySyncObj would do without asking.
+"""Decides whether this node may start an election, which PySyncObj would do without asking the other members.
 
-A node that cannot hear the leader must not depose it, so it asks the other members first (pre-vote, Raft dissertation
-§9.6). They agree only if they hear no leader either and their logs are not ahead. No term changes until a majority has
-agreed. The question is `pv {r, t, li, lt}` (round, term, last index, last term), the agreement `pv_ok {r}`.
+A node that cannot hear the leader must not depose that leader, so it asks the other members first (pre-vote, Raft
+dissertation §9.6). They agree only if they hear no leader either and their logs are not ahead. No term changes until a
+majority has agreed. The request is `pv {r, t, li, lt}` (round, term, last index, last term), and the agreement is
+`pv_ok {r}`.
 """
 
 from __future__ import annotations
@@ -11,28 +12,31 @@ from collections.abc import Callable, Sequence
 from enum import Enum, auto
 
 from cluster.raft.journal import Journal
-from cluster.raft.replica import Replica, Timing
-from cluster.raft.skew import ClockSkew
+from cluster.raft.replica import RaftTiming, Replica
+from cluster.raft.skew import ClockSkewMonitor
 from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 
-LAST_RESORT = 4
-"""A node that is suspended or whose clock is off campaigns only after this many election timeouts without a leader.
+LAST_RESORT_ELECTION_TIMEOUTS = 4
+"""A node that is suspended or whose clock is wrong campaigns only after this many election timeouts without a leader.
 
-It must be able to, since the others may lack a committed entry that only it and a dead node hold. It then replicates
-that entry and hands leadership over.
+Such a node must be able to campaign, since the other nodes may lack a committed entry that only it and a dead node
+hold. Once elected, it replicates that entry and hands leadership over.
 """
 
 
 class CampaignPermission(Enum):
-    """What allows this node to campaign at its next election."""
+    """Says who has allowed this node to campaign at its next election timeout."""
 
     NONE = auto()
     MAJORITY = auto()
-    """A majority agreed. Hearing a leader ends this."""
+    """A majority has agreed in a pre-vote. The permission ends when this node hears from a leader."""
     LEADER = auto()
-    """The leader asked this node to take over. Only time ends this: the leader goes on sending heartbeats."""
+    """The leader has asked this node to take over.
+
+    The permission ends only with time, because the leader goes on sending heartbeats.
+    """
 
 
 class PreVote:
@@ -45,10 +49,10 @@ class PreVote:
         *,
         peers: Sequence[str],
         send_raw: Callable[[str, RaftMessage], bool],
-        skew: ClockSkew,
+        skew: ClockSkewMonitor,
         clock: Clock,
         entropy: Entropy,
-        timing: Timing,
+        timing: RaftTiming,
     ) -> None:
         self._core, self._journal, self._peers, self._send_raw, self._skew = core, journal, tuple(peers), send_raw, skew
         self._clock, self._entropy, self._timing = clock, entropy, timing
@@ -60,7 +64,10 @@ class PreVote:
         self._willing: set[str] = set()
 
     def before_tick(self) -> None:
-        """Let the core campaign if an election is due and permitted. If it is not permitted yet, start a pre-vote."""
+        """Let the Raft core campaign if an election is due and permitted.
+
+        If an election is due but not permitted yet, start a pre-vote.
+        """
         self._core.may_campaign = False
         now = self._clock.monotonic()
         if self.permission is CampaignPermission.LEADER and now >= self._permitted_until:
@@ -68,7 +75,10 @@ class PreVote:
             self._core.end_transfer()
         if self._core.is_leader() or self._core.election_deadline() >= now:
             return
-        is_last_resort = now - self._heard_at >= LAST_RESORT * self._timing.election_max and not self._core.is_alone()
+        is_last_resort = (
+            now - self._heard_at >= LAST_RESORT_ELECTION_TIMEOUTS * self._timing.election_max
+            and not self._core.is_alone()
+        )
         if self._journal.rejoining or (self._core.is_suspended() and not is_last_resort):
             # Its store may lack votes it once gave, or it has applied less than it stores.
             self._core.set_election_deadline(now + self._timing.election_max)
@@ -87,7 +97,10 @@ class PreVote:
         return self._clock.monotonic() - self._heard_at < self._timing.election_min
 
     def on_leader_contact(self) -> None:
-        """Record that a leader has been heard from, which cancels a pre-vote that this node has won."""
+        """Record that this node has heard from a leader.
+
+        That cancels any permission to campaign that this node has won in a pre-vote.
+        """
         self._heard_at = self._clock.monotonic()
         if self.permission is CampaignPermission.MAJORITY:
             self.permission = CampaignPermission.NONE
@@ -111,7 +124,9 @@ class PreVote:
             self._send_raw(peer, question)
 
     def on_pre_vote_request(self, peer: str, message: RaftMessage) -> None:
-        """Handle a peer's pre-vote request: grant it, tell the peer that its term is over, or ignore it."""
+        """Handle a peer's pre-vote request: grant it, tell the peer that its term is outdated, or ignore the
+        request.
+        """
         if self._core.is_leader() or self.has_recent_leader():
             return
         if message["t"] < self._core.raftCurrentTerm:
@@ -120,7 +135,9 @@ class PreVote:
             self._send_raw(peer, {"type": "pv_ok", "r": message["r"]})
 
     def on_pre_vote_granted(self, peer: str, message: RaftMessage) -> None:
-        """Count a pre-vote that a peer has granted, and start the election once a majority has."""
+        """Count a pre-vote that ``peer`` has granted, and start the election once a majority has granted the
+        pre-vote.
+        """
         if (message["r"], self._core.raftCurrentTerm) != (self._round, self._round_term) or self.has_recent_leader():
             return
         self._willing.add(peer)

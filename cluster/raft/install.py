@@ -32,43 +32,57 @@ from cluster.raft.journal import Journal
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, WakeupSignal, run_with_timeout
 from cluster.storage import layout
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from cluster.storage.snapshot_install import SnapshotInbox, SnapshotOffer
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import Witness
 from swoosh.errors import CorruptDataError
 from swoosh.snapshot import SnapshotManifest
 
-ASK_SECONDS = 5.0
-OFFER_SECONDS = 120.0
-"""The time a donor may take to make an offer: it reads every file once first."""
+MANIFEST_TIMEOUT_SECONDS = 5.0
+OFFER_TIMEOUT_SECONDS = 120.0
+"""A peer may take this many seconds to offer its snapshot, because it first reads every file of the snapshot."""
 RETRY_SECONDS = 1.0
 RECHECK_SECONDS = 60.0
-"""The time between two checks of whether a partly fetched checkpoint is still useful."""
-PIECE_SECONDS = 30.0
-PIECE_BYTES = 256 << 10
-"""The size of one request, and never more than a second's worth, so that a slow link delivers each piece in time."""
-BYTES_PER_SECOND = 32 << 20
+"""A partly downloaded snapshot is checked at this interval, and discarded if the node no longer needs it."""
+CHUNK_TIMEOUT_SECONDS = 30.0
+CHUNK_BYTES_MAX = 256 << 10
+"""One request fetches at most this many bytes of a snapshot's file.
+
+It also fetches no more than the configured rate allows in one second, so that a slow link delivers each chunk in time.
+"""
+DEFAULT_DOWNLOAD_BYTES_PER_SECOND = 32 << 20
 
 _log = structlog.get_logger(__name__)
 
 
-Piece = tuple[int, str, int, int]
-"""Index of the snapshot, name of the file, offset, number of bytes."""
+SnapshotChunkRequest = tuple[int, str, int, int]
+"""Identifies a chunk of a snapshot by the snapshot's log index, the file's name, the offset and the number of bytes."""
 
-NEWEST = PeerCall[None, SnapshotManifest | None](
+NEWEST_SNAPSHOT_CALL = PeerCall[None, SnapshotManifest | None](
     "/peer/snapshots/newest", Decoder(None), Decoder(SnapshotManifest | None)
 )
-"""The newest snapshot of a member."""
-OFFER = PeerCall[int, SnapshotOffer | None]("/peer/snapshots/offer", Decoder(int), Decoder(SnapshotOffer | None))
-"""Borrows a member's snapshot. None if it is gone, or lent to another."""
-PIECE = PeerCall[Piece, bytes | None]("/peer/snapshots/piece", Decoder(Piece), Decoder(bytes | None))
-"""A piece of a file of the borrowed snapshot; None if it is not lent any more."""
+"""This peer call returns the manifest of a member's newest snapshot, or None if the member has no snapshot."""
+SNAPSHOT_OFFER_CALL = PeerCall[int, SnapshotOffer | None](
+    "/peer/snapshots/offer", Decoder(int), Decoder(SnapshotOffer | None)
+)
+"""This peer call borrows a member's snapshot for a download.
+
+It returns None if the snapshot is gone, or is lent to another node.
+"""
+SNAPSHOT_CHUNK_CALL = PeerCall[SnapshotChunkRequest, bytes | None](
+    "/peer/snapshots/piece", Decoder(SnapshotChunkRequest), Decoder(bytes | None)
+)
+"""This peer call returns a chunk of a file of the borrowed snapshot, or None if the snapshot is no longer lent to
+the caller.
+"""
 
 
 @dataclass(slots=True)
 class InstallProgress:
-    """The progress of a snapshot's download: the donor, the snapshot's log index, and the bytes received of all."""
+    """Holds the progress of a snapshot's download: the donor, the snapshot's log index, the bytes received so far,
+    and the total size.
+    """
 
     donor: str
     index: int
@@ -86,7 +100,7 @@ class SnapshotInstaller:
         peers: PeerConnections,
         clock: Clock,
         *,
-        bytes_per_second: int = BYTES_PER_SECOND,
+        bytes_per_second: int = DEFAULT_DOWNLOAD_BYTES_PER_SECOND,
     ) -> None:
         self.others = others
         """The nodes that may have a snapshot."""
@@ -102,25 +116,32 @@ class SnapshotInstaller:
         self.progress: InstallProgress | None = None
 
     def request(self, leader: str, min_index: int) -> int | None:
-        """Ask for a snapshot at `min_index` or later. Return the index of the one being installed already, or None."""
+        """Request the install of a peer's snapshot at `min_index` or later.
+
+        If an install is already in progress, ignore the request and return the log index of that snapshot. Otherwise,
+        return None.
+        """
         if self.progress is not None:
             return self.progress.index
         self._wanted = (leader, min_index)
         self._requested.wake()
         return None
 
-    async def discard_partial(self) -> None:
-        """Remove a snapshot that is partly fetched. An install in progress ends first."""
+    async def discard_partial_download(self) -> None:
+        """Remove a snapshot that is partly downloaded. If an install is in progress, wait for it to end first."""
         self._discarded.clear()
         self._requested.wake()
         await self._discarded.wait()
 
     async def run(self, applied: Callable[[], int]) -> None:
-        """Install the requested snapshots until cancelled. `applied` returns the index that the node has reached."""
-        if self._inbox.current_offer() is None:
+        """Install the requested snapshots until cancelled.
+
+        `applied` returns the last log index that the node has applied.
+        """
+        if self._inbox.read_current_offer() is None:
             await self._inbox.discard()  # remove what an interrupted removal may have left
         while True:
-            partial_offer = self._inbox.current_offer()
+            partial_offer = self._inbox.read_current_offer()
             if not self._discarded.is_set() or (
                 partial_offer is not None and partial_offer.manifest.last_applied_index <= applied()
             ):
@@ -138,7 +159,9 @@ class SnapshotInstaller:
                 self.progress = None
 
     async def recover(self, min_index: int) -> None:
-        """Install a snapshot from any peer, to replace a state that is known to be wrong. This never returns.
+        """Install a snapshot at ``min_index`` or later from any peer, to replace a state that is known to be wrong.
+
+        This never returns, because the process restarts.
 
         The node does not take part in the cluster meanwhile. Its log must continue from the snapshot.
         """
@@ -158,9 +181,9 @@ class SnapshotInstaller:
         """
         offer = await self._choose_offer(leader, min_index)
         index = offer.manifest.last_applied_index
-        received = sum(self._inbox.received_size(file.name) for file in offer.files)
+        received = sum(self._inbox.get_received_bytes(file.name) for file in offer.files)
         self.progress = InstallProgress(offer.donor, index, received, sum(file.size for file in offer.files))
-        _log.info("installing a snapshot", **self._log_fields())
+        _log.info("installing a snapshot", **self._build_log_fields())
         try:
             await self._download_files(offer)
             problem = await self._inbox.verify(offer)
@@ -172,19 +195,21 @@ class SnapshotInstaller:
             raise
         if applied() >= index:
             await self._inbox.discard()
-            _log.info("a snapshot is not needed any more", **self._log_fields(), applied=applied())
+            _log.info("a snapshot is not needed any more", **self._build_log_fields(), applied=applied())
             return
         await self._inbox.mark_ready(offer)
-        fields = self._log_fields()
+        fields = self._build_log_fields()
         self._clock.call_later(0, lambda: exits.restart_process("a snapshot is ready to be installed", **fields))
         await asyncio.get_running_loop().create_future()  # this process does nothing else until it is replaced
 
     async def _choose_offer(self, leader: str, min_index: int) -> SnapshotOffer:
-        """Choose the checkpoint that is partly fetched, if it is still offered; else the newest one.
+        """Choose the snapshot to download, and return its donor's offer.
 
-        Followers come first, since the leader has other work, and donors that have sent bad files come last.
+        Continue a partly downloaded snapshot if it is still offered, and otherwise choose the newest snapshot.
+
+        Followers are preferred as donors, since the leader has other work. Donors that have sent bad files come last.
         """
-        partial_offer = self._inbox.current_offer()
+        partial_offer = self._inbox.read_current_offer()
         if partial_offer is not None and partial_offer.manifest.last_applied_index >= min_index:
             offer = await self._request_offer(partial_offer.donor, partial_offer.manifest.last_applied_index)
             if offer == partial_offer:
@@ -203,27 +228,33 @@ class SnapshotInstaller:
 
     async def _fetch_newest_index(self, peer: str) -> int:
         try:
-            manifest = await run_with_timeout(self._clock, ASK_SECONDS, NEWEST.send_to_peer(self._peers, peer, None))
+            manifest = await run_with_timeout(
+                self._clock, MANIFEST_TIMEOUT_SECONDS, NEWEST_SNAPSHOT_CALL.send_to_peer(self._peers, peer, None)
+            )
         except (UnreachableError, TimeoutError):
             return 0
         return 0 if manifest is None else manifest.last_applied_index
 
     async def _request_offer(self, peer: str, index: int) -> SnapshotOffer | None:
         try:
-            return await run_with_timeout(self._clock, OFFER_SECONDS, OFFER.send_to_peer(self._peers, peer, index))
+            return await run_with_timeout(
+                self._clock, OFFER_TIMEOUT_SECONDS, SNAPSHOT_OFFER_CALL.send_to_peer(self._peers, peer, index)
+            )
         except (UnreachableError, TimeoutError):
             return None
 
     async def _download_files(self, offer: SnapshotOffer) -> None:
         assert self.progress is not None
         for file in offer.files:
-            at = self._inbox.received_size(file.name)
+            at = self._inbox.get_received_bytes(file.name)
             while at < file.size:
-                chunk_size = min(PIECE_BYTES, self._bytes_per_second, file.size - at)
+                chunk_size = min(CHUNK_BYTES_MAX, self._bytes_per_second, file.size - at)
                 wanted = (self.progress.index, file.name, at, chunk_size)
                 began = self._clock.monotonic()
                 piece = await run_with_timeout(
-                    self._clock, PIECE_SECONDS, PIECE.send_to_peer(self._peers, offer.donor, wanted)
+                    self._clock,
+                    CHUNK_TIMEOUT_SECONDS,
+                    SNAPSHOT_CHUNK_CALL.send_to_peer(self._peers, offer.donor, wanted),
                 )
                 if piece is None:
                     raise UnreachableError(f"{offer.donor} no longer lends its snapshot at {self.progress.index}")
@@ -238,22 +269,29 @@ class SnapshotInstaller:
                 elapsed = self._clock.monotonic() - began
                 await self._clock.sleep(max(0.0, len(piece) / self._bytes_per_second - elapsed))
 
-    def _log_fields(self) -> dict[str, Any]:
+    def _build_log_fields(self) -> dict[str, Any]:
         assert self.progress is not None
         return {"donor": self.progress.donor, "index": self.progress.index, "bytes": self.progress.size}
 
 
-def finish_install(inbox: SnapshotInbox, witness: Witness, *, cluster_id: str, node: str) -> SnapshotManifest | None:
-    """Turn a complete checkpoint into this node's store, or drop it if the node has caught up by itself.
+def finish_snapshot_install(
+    inbox: SnapshotInbox, witness: Witness, *, cluster_id: str, node: str
+) -> SnapshotManifest | None:
+    """Turn a completely downloaded snapshot into this node's store, and return its manifest.
 
-    Call this at every start, before the core exists. After a crash it continues from wherever it was. It stops the node
-    if the node's own store is damaged: its promises are then unknown, and an install would forget them.
+    Return None if there is no such snapshot, or drop the snapshot and return None if the node has caught up by itself.
+
+    Call this at every start, before the Raft core exists. After a crash, the install continues where it stopped. The
+    node is stopped if its own store is damaged, because its term, vote and acknowledged entries are then unknown, and
+    an install would forget them.
     """
-    manifest = inbox.ready_manifest()
+    manifest = inbox.read_ready_manifest()
     if manifest is None:
         return None
-    if not inbox.is_moved() and not _move_journal_into_checkpoint(inbox, manifest, witness, cluster_id, node):
-        inbox.remove_ready()
+    if not inbox.is_snapshot_moved_into_place() and not _move_journal_into_checkpoint(
+        inbox, manifest, witness, cluster_id, node
+    ):
+        inbox.remove_ready_snapshot()
         return None
     exits.failpoint("install.moved")
     inbox.switch_store()
@@ -264,19 +302,22 @@ def finish_install(inbox: SnapshotInbox, witness: Witness, *, cluster_id: str, n
 def _move_journal_into_checkpoint(
     inbox: SnapshotInbox, manifest: SnapshotManifest, witness: Witness, cluster_id: str, node: str
 ) -> bool:
-    """Put this node's term, vote and log into the checkpoint. Return False if it is not needed or not usable."""
+    """Put this node's term, vote and log into the downloaded checkpoint, and return True.
+
+    Return False if the checkpoint is no longer needed or cannot be used.
+    """
     index = manifest.last_applied_index
-    own = inbox.open_current()
+    own = inbox.open_current_store()
     try:
         journal, applied = (
             Journal.open_read_only(own, witness, cluster_id=cluster_id, node=node),
             Store(own).position().index,
         )
-        if applied >= index and own.get(Family.META, layout.DIVERGED) is None:
+        if applied >= index and own.get(ColumnFamily.META, layout.DIVERGENCE_KEY) is None:
             _log.info("a snapshot is not needed any more", index=index, applied=applied)
             return False
-        with closing(inbox.open_incoming()) as incoming:
-            journal.move_into(incoming, index, manifest.term)
+        with closing(inbox.open_incoming_store()) as incoming:
+            journal.move_into_checkpoint(incoming, index, manifest.term)
     except CorruptDataError as error:
         _log.warning("a snapshot cannot be installed", index=index, reason=str(error))
         return False

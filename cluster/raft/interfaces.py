@@ -1,4 +1,6 @@
-"""Defines the types that consensus shares with the rest of a node: what it calls, and what it reports."""
+"""Defines the types that Raft shares with the rest of a node: the interfaces that Raft calls, and the values that
+it reports.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +15,26 @@ from cluster.raft.replica import Role
 from cluster.raft.wire import RaftMessage
 
 ProposalCallback = Callable[["CommitResult", object], None]
-"""This is called once with the result of a proposal. With COMMITTED, it also gets what `StateMachine.apply`
-returned."""
+"""Receives the result of a proposed log entry, exactly once.
+
+If the result is COMMITTED, the callback also gets the value that `StateMachine.apply` returned.
+"""
 
 
 class CommitResult(Enum):
-    """Whether a proposed log entry was committed, was refused for good, or has an unknown outcome."""
+    """Says whether a proposed log entry was committed, was refused for good, or has an unknown outcome."""
 
     COMMITTED = auto()
     REFUSED = auto()
-    """Never appended, or discarded for good: it will never be applied. Proposing it again is safe."""
+    """The entry was never appended, or was discarded for good, so it will never be applied. Proposing it again is
+    safe.
+    """
     UNKNOWN = auto()
-    """It may or may not be applied, now or later. Only its idempotency key can tell."""
+    """The entry may or may not be applied, now or later. Only a lookup of its idempotency keys can tell."""
 
 
 class EntryQueue(Protocol):
-    """The queue from which the leader takes new log entries."""
+    """Supplies the leader with new log entries to append."""
 
     def has_pending(self) -> bool:
         """Return whether anything waits to be appended. This is called at every tick."""
@@ -44,25 +50,29 @@ class EntryQueue(Protocol):
 
 
 class StateMachine(Protocol):
-    """The replicated state machine. An exception in it ends the process."""
+    """Applies the committed log entries for Raft. An exception in the state machine ends the process."""
 
     def apply(self, index: int, term: int, payload: bytes | None) -> object:
-        """Apply a committed entry. Each index comes once and in order.
+        """Apply a committed entry. Raft passes each index exactly once and in order.
 
-        The index must be stored together with the outcome, also when `payload` is None (a no-op of Raft itself).
+        The index must be stored together with the outcome, even when `payload` is None, which marks a no-op entry of
+        Raft itself.
         """
         ...
 
     def on_role(self, role: Role, term: int, leader: str | None) -> None:
-        """React to a change of the role, the term or the known leader. This comes before `next_entry` of a new term."""
+        """React to a change of this node's role, its term or the known leader.
+
+        Raft calls this before it asks the queue for the first entry of a new term.
+        """
         ...
 
 
 class LogTime(Protocol):
     """Provides the timestamps of log entries, in microseconds."""
 
-    def stamp_of(self, payload: bytes) -> int:
-        """Return the timestamp in an encoded entry. Raise Corrupt if the payload is not an entry."""
+    def read_payload_stamp_us(self, payload: bytes) -> int:
+        """Return the timestamp in an encoded log entry. Raise ``CorruptDataError`` if ``payload`` is not an entry."""
         ...
 
     def newest(self) -> int:
@@ -74,20 +84,28 @@ class LogTime(Protocol):
         ...
 
     def is_accepted(self) -> bool:
-        """Return whether an admin has accepted the clocks as they are now, although they jumped or the log is ahead."""
+        """Return whether an admin has accepted the nodes' clocks as they are now, although a clock has jumped or
+        the log's time is ahead.
+        """
         ...
 
 
 class PeerLink(NamedTuple):
-    """What the transport knows about the link to one peer. `last_heard` is in monotonic seconds, minus infinity if
-    never."""
+    """Holds the transport's status of the link to one peer.
+
+    `last_heard` is the time of the peer's last message in monotonic seconds, or minus infinity if no message has
+    arrived.
+    """
 
     connected: bool
     last_heard: float
 
 
 class RaftTransport(Protocol):
-    """The methods of the transport that the driver uses; also a `pysyncobj.transport.Transport`. See transport.py."""
+    """Declares the transport methods that the Raft driver uses.
+
+    An implementation must also be a `pysyncobj.transport.Transport`. See transport.py.
+    """
 
     receiver: Any
     guard: Any
@@ -104,7 +122,10 @@ class RaftTransport(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ClusterIdentity:
-    """The fields of this node's hello that identify its cluster and build. They change only with the members."""
+    """Holds the fields that identify this node's cluster and build in the first message of each link.
+
+    They change only when the members change.
+    """
 
     cluster_id: str
     genesis_hash: str
@@ -116,10 +137,10 @@ class ClusterIdentity:
 
 @dataclass(frozen=True, slots=True)
 class PeerStatus:
-    """One peer as this node sees it. `match_index` and `lag` (entries) are meaningful on the leader only.
+    """Describes one peer as this node sees it. `match_index` and `lag` (in entries) are meaningful on the leader only.
 
-    `counts` says that the peer's votes and acknowledgements count, because its store is the one accepted for this
-    member. `incarnation` identifies the peer's store, and `rejoining` says that this store waits to be accepted.
+    `counts` says that the peer's votes and acknowledgements count, because the peer has the store that is accepted for
+    that member. `incarnation` identifies the peer's store, and `rejoining` says that this store waits to be accepted.
     """
 
     id: str

@@ -37,62 +37,80 @@ import pysyncobj.journal
 from cluster.runtime import exits
 from cluster.runtime.exits import RUNBOOK_LINK, ExitCode
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValue, KeyValueBatch
+from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch
 from cluster.storage.sync_marker import SyncMark, Witness
 from cluster.storage.syncer import BlockingSyncer, Syncer
 from swoosh.errors import CorruptDataError
 
 RaftEntry = tuple[bytes, int, int]
-"""(command, index, term), as the core wants it. The first byte of a command is its type: 0 regular, 1 no-op."""
+"""Holds a log entry as (command, index, term), which is the form that PySyncObj uses.
 
-SLICE_BYTES = 256 << 10
-SLICE_ENTRIES = 1024
-MEMORY_BYTES = 64 << 20
-MEMORY_ENTRIES = 1 << 14
-TERM_GAP = 1_000
-"""Terms left out at a seal. Old members that have not heard of it may hold a few more elections, and a term should name
-one leader in logs and on pages. Safety does not depend on the gap."""
+The first byte of the command is its type: 0 for a regular entry, and 1 for a no-op.
+"""
 
-REJOIN = "swoosh serve --rejoin; docs/troubleshooting.md#a-store-is-damaged-or-too-old"
+SLICE_BYTES_MAX = 256 << 10
+SLICE_ENTRIES_MAX = 1024
+CACHED_ENTRY_BYTES_MAX = 64 << 20
+CACHED_ENTRIES_MAX = 1 << 14
+TERMS_SKIPPED_AT_MEMBER_CHANGE = 1_000
+"""This many Raft terms are skipped when a new membership configuration begins.
+
+Old members that have not heard of the change may hold a few more elections, and a term should name only one leader in
+logs and on pages. Safety does not depend on the gap.
+"""
+
+REJOIN_ADVICE = "swoosh serve --rejoin; docs/troubleshooting.md#a-store-is-damaged-or-too-old"
 
 META_KEY = b"raft"
-_KEY = struct.Struct(">Q")
-_HEAD = struct.Struct(">QI")  # term, crc32 over index, term and command
-_NO_OP = b"\x01"
-_END = b"\xff" * 9  # greater than every key
+_ENTRY_KEY_STRUCT = struct.Struct(">Q")
+_ENTRY_HEADER_STRUCT = struct.Struct(">QI")  # term, crc32 over index, term and command
+_NO_OP_COMMAND = b"\x01"
+_KEY_UPPER_BOUND = b"\xff" * 9  # greater than every key
 
 
 class JournalMeta(msgspec.Struct, frozen=True, array_like=True):
-    """The Raft state that is stored beside the log, such as the term and the vote, under one key with a checksum."""
+    """Holds the Raft state that is stored beside the log, such as the term and the vote, under one key with a
+    checksum.
+    """
 
     cluster_id: str
     node: str
     incarnation: bytes
-    """16 random bytes that identify this store since its creation."""
+    """These 16 random bytes identify this store since its creation."""
     boots: int
     sequence: int
-    """The number of the last synced batch with a promise: entries, a cut at the end, a term or a vote. The witness
-    holds the same number. Other batches get none: a store that lost its last batch would reach the lost number by
-    itself, before it meets a peer that knows it."""
+    """Numbers the last synced batch that held a promise to peers: new entries, a truncation of the log's end, a term or
+    a vote. The witness file holds the same number.
+
+    Other batches get no number. Otherwise a store that has lost its last batch could reach the lost number by itself,
+    before it meets a peer that would notice the loss.
+    """
     term: int
     vote: str | None
     commit: int
-    """A lower bound of the commit index, written with the next synced batch."""
+    """Holds a lower bound of the commit index, which is written with the next synced batch."""
     rejoining: bool = False
-    """This store replaces a lost one. It makes no promises until the members have accepted it."""
+    """This store replaces a lost store.
+
+    It gives no votes or acknowledgements that count until the members have accepted it.
+    """
     rolled_back: bool = False
-    """Peers have seen newer data of this store than it holds. It is never served again."""
+    """Peers have seen newer data of this store than it now holds, so no node may run on this store again."""
 
 
-class PendingWrite(NamedTuple):
-    """A sync of the journal that is under way, with the batch number and the last index that it makes durable."""
+class PendingJournalWrite(NamedTuple):
+    """Describes a sync of the journal that is under way, by the batch number and the last log index that it makes
+    durable.
+    """
 
     sequence: int
     last_index: int
 
 
 class Journal(pysyncobj.journal.Journal):
-    """The durable Raft log, term and vote. Entries can be read by Raft index, or by position as PySyncObj does."""
+    """Stores the Raft log, term and vote durably. Entries can be read by Raft index, or by position as PySyncObj
+    does.
+    """
 
     def __init__(
         self,
@@ -100,7 +118,7 @@ class Journal(pysyncobj.journal.Journal):
         witness: Witness,
         meta: JournalMeta,
         *,
-        memory_entries: int = MEMORY_ENTRIES,
+        memory_entries: int = CACHED_ENTRIES_MAX,
         syncer: Syncer | None = None,
     ) -> None:
         self._kv, self._witness, self._meta = kv, witness, meta
@@ -108,7 +126,7 @@ class Journal(pysyncobj.journal.Journal):
         self._memory_entries = memory_entries
         self._batch = KeyValueBatch()
         self._dirty = self._promises = self._sync_witness = False
-        self._write: PendingWrite | None = None
+        self._write: PendingJournalWrite | None = None
         self.on_written: Callable[[], None] = lambda: None
         """Called on the event loop when a slow barrier may be done; then call `begin_barrier` again."""
         self._term, self._vote, self._commit = meta.term, meta.vote, meta.commit
@@ -138,20 +156,22 @@ class Journal(pysyncobj.journal.Journal):
         index: int = 0,
         term: int = 0,
     ) -> None:
-        """Create the journal of a new store and the first mark of its witness, and sync both. Call this only once.
+        """Create the journal of a new store and the first mark of its witness file, and sync both.
 
-        `rejoining` marks a store that replaces a lost one. If the store begins with a state, `index` and `term` are
-        those of the state; the log then begins with two entries that do nothing, up to `index`.
+        Call this only once per store.
+
+        `rejoining` marks a store that replaces a lost store. If the store begins with a state, `index` and `term` are
+        those of that state. The log then begins with two no-op entries, which end at `index`.
         """
-        if kv.get(Family.META, META_KEY) is not None or witness.read() is not None:
+        if kv.get(ColumnFamily.META, META_KEY) is not None or witness.read() is not None:
             exits.exit_fatally(ExitCode.DAMAGED, "there is already a journal or a witness here", node=node)
         meta = JournalMeta(
             cluster_id, node, incarnation, boots=0, sequence=1, term=term, vote=None, commit=index, rejoining=rejoining
         )
         batch = KeyValueBatch()
         for at in range(index - 1, index + 1) if index else ():
-            _put_entry(batch, (_NO_OP, at, term))
-        batch.put(Family.META, META_KEY, _encode_meta(meta))
+            _put_entry(batch, (_NO_OP_COMMAND, at, term))
+        batch.put(ColumnFamily.META, META_KEY, _encode_meta(meta))
         kv.write(batch, sync=True)
         witness.write(SyncMark(incarnation, meta.sequence))
         witness.sync()
@@ -164,12 +184,13 @@ class Journal(pysyncobj.journal.Journal):
         *,
         cluster_id: str,
         node: str,
-        memory_entries: int = MEMORY_ENTRIES,
+        memory_entries: int = CACHED_ENTRIES_MAX,
         syncer: Syncer | None = None,
     ) -> Journal:
-        """Open the journal of an existing store, and durably count the start.
+        """Open the journal of an existing store, and durably increase its count of starts.
 
-        Stop the node in the same cases as `open_read_only`.
+        Stop the node if the store belongs to another node, is incomplete, or is an older copy, as `open_read_only`
+        does.
         """
         meta = cls._load_and_check_meta(kv, witness, cluster_id, node)
         meta = msgspec.structs.replace(meta, boots=meta.boots + 1)
@@ -188,7 +209,7 @@ class Journal(pysyncobj.journal.Journal):
 
     @staticmethod
     def _load_and_check_meta(kv: KeyValue, witness: Witness, cluster_id: str, node: str) -> JournalMeta:
-        meta = decode_meta(kv.get(Family.META, META_KEY))
+        meta = decode_journal_meta(kv.get(ColumnFamily.META, META_KEY))
         if (meta.cluster_id, meta.node) != (cluster_id, node):
             exits.exit_fatally(
                 ExitCode.MISCONFIGURED,
@@ -198,27 +219,29 @@ class Journal(pysyncobj.journal.Journal):
             )
         _check_witness(witness.read(), meta)
         if meta.rolled_back:
-            exits.exit_fatally(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", next=REJOIN)
+            exits.exit_fatally(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", next=REJOIN_ADVICE)
         return meta
 
-    def move_into(self, kv: KeyValue, index: int, term: int) -> None:
-        """Turn a checkpoint of a peer's store, taken at the entry (`index`, `term`), into this node's own store.
+    def move_into_checkpoint(self, kv: KeyValue, index: int, term: int) -> None:
+        """Turn ``kv``, a checkpoint of a peer's store taken at the entry (`index`, `term`), into this node's own store.
 
-        One synced batch replaces the peer's promises, log and other private data by this node's. Of the logs, the two
-        entries up to `index` stay, and this node's later entries too if its log holds that same entry: an acknowledged
-        entry must survive an install that was prepared while this node caught up (Raft §7). The store of this journal
-        is not changed, so the move can be repeated after a crash.
+        One synced batch replaces the peer's term, vote, log and other private data by this node's. The new log has the
+        two entries up to `index`. It also has this node's later entries if this node's log holds that same entry,
+        because an acknowledged entry must survive an install that was prepared while this node caught up (Raft §7). The
+        store of this journal is not changed, so the move can be repeated after a crash.
 
-        Raises:
-            CorruptDataError: the checkpoint does not hold that entry.
+        Raise ``CorruptDataError`` if the checkpoint does not hold the entry (`index`, `term`).
         """
         first = max(1, index - 1)
-        entries = [_decode_entry(*row) for row in kv.iterate(Family.LOG, _KEY.pack(first), _KEY.pack(index + 1))]
+        entries = [
+            _decode_entry(*row)
+            for row in kv.iterate(ColumnFamily.LOG, _ENTRY_KEY_STRUCT.pack(first), _ENTRY_KEY_STRUCT.pack(index + 1))
+        ]
         if [at for _, at, _ in entries] != list(range(first, index + 1)) or entries[-1][2] != term:
             raise CorruptDataError(f"the checkpoint does not hold entry {index} of term {term}")
         epoch, least_term, ours = _read_epoch(kv), term, self.term_at(index)
         if epoch > self.epoch:  # our configuration is sealed, so what our log has beyond the checkpoint is void
-            least_term, ours = decode_meta(kv.get(Family.META, META_KEY)).term, None
+            least_term, ours = decode_journal_meta(kv.get(ColumnFamily.META, META_KEY)).term, None
         if ours is not None and ours != term and index <= self._commit:
             exits.exit_fatally(
                 ExitCode.DIVERGED, "a checkpoint contradicts a committed entry", at=(index, term), ours=ours
@@ -226,22 +249,24 @@ class Journal(pysyncobj.journal.Journal):
         if ours == term:
             entries += [self.entry(at) for at in range(index + 1, self.last_index + 1)]
         batch = KeyValueBatch()
-        for family in (Family.LOG, *layout.NODE_LOCAL):
-            batch.delete_range(family, b"", _END)
+        for family in (ColumnFamily.LOG, *layout.NODE_LOCAL_FAMILIES):
+            batch.delete_range(family, b"", _KEY_UPPER_BOUND)
         for entry in entries:
             _put_entry(batch, entry)
         _replace_node_meta(batch, self._kv, kv)
         if epoch > self.epoch:
             _put_epoch(batch, epoch)
         batch.put(
-            Family.META, META_KEY, _encode_meta(self._build_meta_for_checkpoint(index, least_term, entries[-1][1]))
+            ColumnFamily.META,
+            META_KEY,
+            _encode_meta(self._build_meta_for_checkpoint(index, least_term, entries[-1][1])),
         )
         kv.write(batch, sync=True)
 
     def _build_meta_for_checkpoint(self, index: int, term: int, last: int) -> JournalMeta:
-        """Build this node's term, vote and commit index for a store whose state is that of `index`.
+        """Build this node's term, vote and commit index for a store whose state is at the log index `index`.
 
-        If `term` is newer than the node's own, the node has not voted in it.
+        If `term` is newer than the node's own term, the result has no vote, since the node has not voted in that term.
         """
         return msgspec.structs.replace(
             self._meta,
@@ -255,15 +280,15 @@ class Journal(pysyncobj.journal.Journal):
         self.barrier()
         self._witness.sync()
 
-    def sync_witness(self) -> None:
-        """Make a barrier due that also syncs the witness.
+    def request_witness_sync(self) -> None:
+        """Have the next sync of the journal also sync the witness file, and make that sync due.
 
-        Between two calls, a power cut may leave the witness older than the store, but never newer.
+        Between two such syncs, a power cut may leave the witness older than the store, but never newer.
         """
         self._sync_witness = self._dirty = True
 
     def _load_entries(self) -> None:
-        for key, value in self._kv.iterate(Family.LOG):
+        for key, value in self._kv.iterate(ColumnFamily.LOG):
             entry = _decode_entry(key, value)
             if self._tail and entry[1] != self.last_index + 1:
                 exits.exit_fatally(ExitCode.DAMAGED, "the log has a gap", after=self.last_index, next=entry[1])
@@ -278,10 +303,10 @@ class Journal(pysyncobj.journal.Journal):
             self._syncer.wait()
 
     def begin_barrier(self) -> bool:
-        """Start to sync all changes without blocking. Return True if everything is durable already.
+        """Start to sync all changes of the journal without blocking. Return True if everything is durable already.
 
-        Otherwise the write goes on and `on_written` is called later. Until then, nothing that depends on the write may
-        leave the node or be applied.
+        Otherwise return False. The write then goes on, and `on_written` is called later. Until the write is done,
+        nothing that depends on it may leave the node or be applied.
         """
         while True:
             if self._write is not None:
@@ -294,7 +319,7 @@ class Journal(pysyncobj.journal.Journal):
 
     @property
     def is_writing(self) -> bool:
-        """Whether a barrier has begun and is not done."""
+        """Return whether a sync of the journal has begun and is not done yet."""
         return self._write is not None
 
     def _begin_write(self) -> None:
@@ -308,10 +333,10 @@ class Journal(pysyncobj.journal.Journal):
         )
         batch, self._batch, self._dirty, self._promises = self._batch, KeyValueBatch(), False, False
         sync_witness, self._sync_witness = self._sync_witness, False
-        batch.put(Family.META, META_KEY, _encode_meta(meta))
+        batch.put(ColumnFamily.META, META_KEY, _encode_meta(meta))
         for key, document in self._documents.items():
-            batch.put(Family.META, key, _add_checksum(document()))
-        self._write = PendingWrite(meta.sequence, self.last_index)
+            batch.put(ColumnFamily.META, key, _add_checksum(document()))
+        self._write = PendingJournalWrite(meta.sequence, self.last_index)
 
         def write() -> None:
             self._kv.write(batch, sync=True)
@@ -324,7 +349,7 @@ class Journal(pysyncobj.journal.Journal):
     def _on_syncer_finished(self) -> None:
         self.on_written()
 
-    def _complete_write(self, write: PendingWrite) -> None:
+    def _complete_write(self, write: PendingJournalWrite) -> None:
         self._write = None
         # Only now may a hello name this batch. If it did so earlier and a power cut then lost the batch, the store
         # would look like an older copy. Only the batch number changes: other changes noted meanwhile go out with the
@@ -336,22 +361,27 @@ class Journal(pysyncobj.journal.Journal):
         exits.failpoint("journal.barrier.after")
 
     def sync(self) -> None:
-        """Run a barrier although the log did not change, because something stored beside it did."""
+        """Sync the journal even if the log has not changed, because other data in the same store must become
+        durable.
+        """
         self._dirty = True
         self.barrier()
 
     def register_document(self, key: bytes, document: Callable[[], bytes]) -> None:
-        """Store the result of calling `document` under this key with every barrier from now on."""
+        """From now on, store the bytes that `document` returns under ``key`` with every sync of the journal."""
         self._documents[key] = document
 
     def read_document(self, key: bytes) -> bytes | None:
-        """Return the document that the last barrier stored under a key, or None. Stop the node if it is damaged."""
-        raw = self._kv.get(Family.META, key)
+        """Return the document that the last sync of the journal stored under ``key``, or None.
+
+        Stop the node if the document is damaged.
+        """
+        raw = self._kv.get(ColumnFamily.META, key)
         return None if raw is None else _verify_and_strip_checksum(raw, key.decode())
 
     @property
     def durable_index(self) -> int:
-        """The last entry known to be on stable storage."""
+        """Return the index of the last log entry that is known to be on stable storage."""
         return self._durable
 
     # --- the log by index ---------------------------------------------------------------------------------------------
@@ -370,7 +400,9 @@ class Journal(pysyncobj.journal.Journal):
 
     @property
     def commit(self) -> int:
-        """The highest commit index ever seen, even if the core's own has moved back."""
+        """Return the highest commit index that this node has ever seen, even if the Raft core's own commit index
+        has moved back.
+        """
         return self._commit
 
     def continues_from(self, applied: int) -> bool:
@@ -396,7 +428,10 @@ class Journal(pysyncobj.journal.Journal):
         self._dirty = self._promises = True
 
     def deleteEntriesFrom(self, entryFrom: int) -> None:
-        """Cut the entries from this *position* on, because they conflict with the leader's."""
+        """Delete the log entries from the position ``entryFrom`` on, because they conflict with the leader's entries.
+
+        A position counts from the log's first entry, and is not a Raft index.
+        """
         index = self.first_index + entryFrom
         if index <= self._commit:
             exits.exit_fatally(
@@ -408,16 +443,18 @@ class Journal(pysyncobj.journal.Journal):
             self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[kept:])
             del self._tail[kept:]
         else:
-            self._tail = self._read_from_disk(max(self.first_index, index - SLICE_ENTRIES), index)
+            self._tail = self._read_from_disk(max(self.first_index, index - SLICE_ENTRIES_MAX), index)
             self._tail_bytes = sum(len(command) for command, _, _ in self._tail)
-        self._batch.delete_range(Family.LOG, _KEY.pack(index), _END)
+        self._batch.delete_range(ColumnFamily.LOG, _ENTRY_KEY_STRUCT.pack(index), _KEY_UPPER_BOUND)
         self._durable = min(self._durable, index - 1)
         if self._write is not None:
             self._write = self._write._replace(last_index=min(self._write.last_index, index - 1))
         self._dirty = self._promises = True
 
     def deleteEntriesTo(self, entryTo: int) -> None:
-        """Drop the entries before this *position*, which the state already contains, with one atomic range deletion."""
+        """Delete the log entries before the position ``entryTo``, which the state already contains, with one atomic
+        range deletion. A position counts from the log's first entry, and is not a Raft index.
+        """
         if entryTo <= 0:
             return
         index = self.first_index + entryTo
@@ -426,24 +463,29 @@ class Journal(pysyncobj.journal.Journal):
         offset = max(0, index - self._tail[0][1])
         self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[:offset])
         del self._tail[:offset]
-        self._batch.delete_range(Family.LOG, b"", _KEY.pack(index))
+        self._batch.delete_range(ColumnFamily.LOG, b"", _ENTRY_KEY_STRUCT.pack(index))
         self._dirty = True
 
     def cut_before(self, index: int) -> None:
-        """Drop the entries before `index`, whose state is safe elsewhere. The next barrier makes this durable."""
+        """Delete the log entries before `index`, whose effects are safely stored elsewhere.
+
+        The next sync of the journal makes the deletion durable.
+        """
         if index >= self._commit:
             exits.exit_fatally(ExitCode.BUG, "the log would be cut at its end", index=index, commit=self._commit)
         self.deleteEntriesTo(index - self.first_index)
 
-    def first_index_within_size(self, size: int) -> int:
-        """Return the first index from which the rest of the log takes at most `size` bytes, but at most the last
-        index."""
+    def find_first_index_within_size(self, size: int) -> int:
+        """Return the first index from which the rest of the log takes at most `size` bytes.
+
+        Return the last index if even the last entry alone is larger.
+        """
         after = accumulate(reversed(self._sizes))
         return self.last_index - max(0, sum(1 for _ in takewhile(lambda total: total <= size, after)) - 1)
 
     @property
     def size(self) -> int:
-        """The total size of all commands in the log, in bytes."""
+        """Return the total size of all commands in the log, in bytes."""
         return self._bytes
 
     def __len__(self) -> int:
@@ -466,15 +508,16 @@ class Journal(pysyncobj.journal.Journal):
         return self._tail[offset] if offset >= 0 else self._read_from_disk(index, index + 1)[0]
 
     def _read_slice(self, positions: slice) -> list[RaftEntry]:
-        """Return the first entries of a slice of the log, limited in number and bytes.
+        """Return the first entries of the log in the slice ``positions``, limited in number and bytes.
 
-        It returns at least two entries if the slice has them, since the core distinguishes one from more.
+        Return at least two entries if the slice has that many, since the Raft core treats a single entry differently
+        from several.
         """
         start, stop, _ = positions.indices(len(self))
         if start >= stop:
             return []
-        sizes = accumulate(self._sizes[start : min(stop, start + SLICE_ENTRIES)])
-        fitting = sum(1 for _ in takewhile(lambda size: size <= SLICE_BYTES, sizes))
+        sizes = accumulate(self._sizes[start : min(stop, start + SLICE_ENTRIES_MAX)])
+        fitting = sum(1 for _ in takewhile(lambda size: size <= SLICE_BYTES_MAX, sizes))
         first, end = self.first_index + start, self.first_index + min(stop, start + max(fitting, 2))
         in_memory = self._tail[0][1]
         entries = self._read_from_disk(first, min(end, in_memory)) if first < in_memory else []
@@ -516,13 +559,17 @@ class Journal(pysyncobj.journal.Journal):
 
     @property
     def sequence(self) -> int:
-        """The number of the last synced batch that held a promise: entries, a truncation, a term or a vote."""
+        """Return the number of the last synced batch that held a promise to peers: new entries, a truncation of the
+        log, a term or a vote.
+        """
         return self._meta.sequence
 
     # --- changes of members -------------------------------------------------------------------------------------------
 
-    def add_committed(self, entries: Sequence[RaftEntry]) -> None:
-        """Store entries that another node has applied, in place of any that conflict, and sync them."""
+    def add_committed_entries(self, entries: Sequence[RaftEntry]) -> None:
+        """Store committed ``entries`` that another node has applied, replacing any entries that conflict with them,
+        and sync the journal.
+        """
         self.barrier()
         for command, index, term in entries:
             if self.term_at(index) == term:
@@ -530,28 +577,30 @@ class Journal(pysyncobj.journal.Journal):
             self._drop_after(index - 1)
             self.add(command, index, term)
         self._commit = max(self._commit, entries[-1][1])
-        self._sync_from_term(self.last_term)
+        self._raise_term_and_sync(self.last_term)
 
     def enter_configuration(self, epoch: int, seal: int) -> None:
-        """Start the configuration of members that the entry at the index `seal` names, in one synced batch.
+        """Start the membership configuration ``epoch``, which the log entry at the index `seal` names, in one synced
+        batch.
 
-        What the old members appended after the seal is dropped, even if they committed it: no node has applied it.
+        Entries that the old members appended after that index are dropped, even if they were committed, because no node
+        has applied them.
         """
         self.barrier()
         self.epoch, self._commit = epoch, seal
         self._drop_after(seal)
         _put_epoch(self._batch, epoch)
-        self._sync_from_term(self.last_term + TERM_GAP)
+        self._raise_term_and_sync(self.last_term + TERMS_SKIPPED_AT_MEMBER_CHANGE)
 
     def _drop_after(self, index: int) -> None:
         if index < self.last_index:
             self.deleteEntriesFrom(index + 1 - self.first_index)
 
-    def _sync_from_term(self, term: int) -> None:
-        """Sync the journal, after raising its term to at least `term`.
+    def _raise_term_and_sync(self, term: int) -> None:
+        """Raise the journal's term to at least `term`, and sync the journal.
 
-        The batch is no promise to a peer and gets no number: a store that was rolled back must not reach its lost
-        number by catching up.
+        The synced batch holds no promise to a peer, so it gets no sequence number. Otherwise a store that was rolled
+        back could reach its lost number by catching up, and the rollback would go unnoticed.
         """
         if term > self._term:
             self._term, self._vote = term, None
@@ -562,7 +611,7 @@ class Journal(pysyncobj.journal.Journal):
 
     @property
     def rejoining(self) -> bool:
-        """Whether this store replaces a lost one and is not accepted yet."""
+        """Return whether this store replaces a lost store, and the members have not accepted it yet."""
         return self._meta.rejoining
 
     def end_rejoining(self) -> None:
@@ -576,7 +625,7 @@ class Journal(pysyncobj.journal.Journal):
         The store is then marked as rolled back for good.
         """
         if incarnation == self.incarnation.hex() and sequence > self.sequence:
-            facts = {"store": self.sequence, "seen": sequence, "next": REJOIN}
+            facts = {"store": self.sequence, "seen": sequence, "next": REJOIN_ADVICE}
             self._meta = msgspec.structs.replace(self._meta, rolled_back=True)
             self.sync()
             exits.exit_fatally(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", **facts)
@@ -596,15 +645,18 @@ class Journal(pysyncobj.journal.Journal):
         del self._sizes[positions]
 
     def _trim_cache(self) -> None:
-        """Drop the oldest entries from memory, a quarter at a time. They must be on disk."""
-        while len(self._tail) > self._memory_entries or self._tail_bytes > MEMORY_BYTES:
+        """Drop the oldest log entries from memory, a quarter at a time, until the cache is within its limits.
+
+        Those entries must already be on disk.
+        """
+        while len(self._tail) > self._memory_entries or self._tail_bytes > CACHED_ENTRY_BYTES_MAX:
             dropped = max(1, len(self._tail) // 4)
             self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[:dropped])
             del self._tail[:dropped]
 
     def _read_from_disk(self, first: int, end: int) -> list[RaftEntry]:
         """Read the entries from `first` to `end` - 1 from disk. Stop the node if some are missing."""
-        rows = self._kv.iterate(Family.LOG, _KEY.pack(first), _KEY.pack(end))
+        rows = self._kv.iterate(ColumnFamily.LOG, _ENTRY_KEY_STRUCT.pack(first), _ENTRY_KEY_STRUCT.pack(end))
         entries = [_decode_entry(key, value) for key, value in rows]
         if [index for _, index, _ in entries] != list(range(first, end)):
             exits.exit_fatally(ExitCode.DAMAGED, "entries are missing from the log", first=first, end=end)
@@ -621,15 +673,15 @@ def _check_witness(mark: SyncMark | None, meta: JournalMeta) -> None:
         exits.exit_fatally(ExitCode.DAMAGED, "the store has lost batches that it had synced", **facts)
 
 
-def check_row(family: Family, key: bytes, row: bytes) -> None:
-    """Check one row that a journal stores: an entry of the log, or term and vote.
+def verify_journal_row(family: ColumnFamily, key: bytes, row: bytes) -> None:
+    """Verify the checksum of one row that a journal stores, which is a log entry or a document such as the term and
+    vote.
 
-    Raises:
-        CorruptDataError: it fails its checksum; the text names both checksums.
+    Raise ``CorruptDataError``, naming both checksums, if the row fails the check.
     """
-    if family is Family.LOG:
-        (index,), (_, stored) = _KEY.unpack(key), _unpack_header(row)
-        computed, what = _entry_checksum(key, row), f"log entry {index}"
+    if family is ColumnFamily.LOG:
+        (index,), (_, stored) = _ENTRY_KEY_STRUCT.unpack(key), _unpack_header(row)
+        computed, what = _compute_row_checksum(key, row), f"log entry {index}"
     else:
         stored, computed, what = int.from_bytes(row[:4]), zlib.crc32(row[4:]), f"the document {key.decode()!r}"
     if computed != stored:
@@ -638,20 +690,23 @@ def check_row(family: Family, key: bytes, row: bytes) -> None:
 
 def _unpack_header(row: bytes) -> tuple[int, int]:
     """Return the term and the checksum in an entry's row. A truncated row gets a checksum that never matches."""
-    return _HEAD.unpack_from(row) if len(row) >= _HEAD.size else (0, -1)
+    return _ENTRY_HEADER_STRUCT.unpack_from(row) if len(row) >= _ENTRY_HEADER_STRUCT.size else (0, -1)
 
 
-def _entry_checksum(key: bytes, row: bytes) -> int:
-    (index,), (term, _) = _KEY.unpack(key), _unpack_header(row)
-    return _checksum(index, term, row[_HEAD.size :])
+def _compute_row_checksum(key: bytes, row: bytes) -> int:
+    (index,), (term, _) = _ENTRY_KEY_STRUCT.unpack(key), _unpack_header(row)
+    return _compute_entry_checksum(index, term, row[_ENTRY_HEADER_STRUCT.size :])
 
 
 def _encode_meta(meta: JournalMeta) -> bytes:
     return _add_checksum(msgspec.msgpack.encode(meta))
 
 
-def decode_meta(raw: bytes | None) -> JournalMeta:
-    """Decode the term, vote and other Raft state. Stop the node (DAMAGED) if it is missing or fails its checksum."""
+def decode_journal_meta(raw: bytes | None) -> JournalMeta:
+    """Decode the stored term, vote and other Raft state.
+
+    Stop the node (DAMAGED) if ``raw`` is missing or fails its checksum.
+    """
     if raw is None:
         exits.exit_fatally(ExitCode.DAMAGED, "the store holds no term and vote", next=RUNBOOK_LINK)
     return msgspec.msgpack.decode(_verify_and_strip_checksum(raw, "term and vote"), type=JournalMeta)
@@ -668,41 +723,46 @@ def _verify_and_strip_checksum(raw: bytes, what: str) -> bytes:
 
 
 def _replace_node_meta(batch: KeyValueBatch, ours: KeyValue, theirs: KeyValue) -> None:
-    """Add to the batch what replaces a peer's private documents in META by this node's.
+    """Add operations to ``batch`` that replace a peer's private documents in the META column family with this node's
+    documents.
 
-    Only the documents that all nodes share stay the peer's. The mark that this node's state had diverged is dropped,
-    since that state is replaced.
+    Only the documents that all nodes share are kept from the peer's store ``theirs``. The mark that this node's state
+    had diverged is dropped, since that state is being replaced.
     """
-    for key, _ in theirs.iterate(Family.META):
-        if key not in layout.SHARED_META:
-            batch.delete(Family.META, key)
-    for key, value in ours.iterate(Family.META):
-        if key not in layout.SHARED_META and key != layout.DIVERGED:
-            batch.put(Family.META, key, value)
+    for key, _ in theirs.iterate(ColumnFamily.META):
+        if key not in layout.SHARED_META_KEYS:
+            batch.delete(ColumnFamily.META, key)
+    for key, value in ours.iterate(ColumnFamily.META):
+        if key not in layout.SHARED_META_KEYS and key != layout.DIVERGENCE_KEY:
+            batch.put(ColumnFamily.META, key, value)
 
 
 def _read_epoch(kv: KeyValue) -> int:
-    raw = kv.get(Family.META, layout.EPOCH)
+    raw = kv.get(ColumnFamily.META, layout.EPOCH_KEY)
     return 1 if raw is None else layout.decode_number(_verify_and_strip_checksum(raw, "the epoch"))
 
 
 def _put_epoch(batch: KeyValueBatch, epoch: int) -> None:
-    batch.put(Family.META, layout.EPOCH, _add_checksum(layout.encode_number(epoch)))
+    batch.put(ColumnFamily.META, layout.EPOCH_KEY, _add_checksum(layout.encode_number(epoch)))
 
 
 def _put_entry(batch: KeyValueBatch, entry: RaftEntry) -> None:
     command, index, term = entry
-    batch.put(Family.LOG, _KEY.pack(index), _HEAD.pack(term, _checksum(index, term, command)) + command)
+    batch.put(
+        ColumnFamily.LOG,
+        _ENTRY_KEY_STRUCT.pack(index),
+        _ENTRY_HEADER_STRUCT.pack(term, _compute_entry_checksum(index, term, command)) + command,
+    )
 
 
-def _checksum(index: int, term: int, command: bytes) -> int:
+def _compute_entry_checksum(index: int, term: int, command: bytes) -> int:
     return zlib.crc32(command, zlib.crc32(struct.pack(">QQ", index, term)))
 
 
 def _decode_entry(key: bytes, value: bytes) -> RaftEntry:
-    (index,) = _KEY.unpack(key)
+    (index,) = _ENTRY_KEY_STRUCT.unpack(key)
     term, crc = _unpack_header(value)
-    command = value[_HEAD.size :]
-    if _entry_checksum(key, value) != crc:
+    command = value[_ENTRY_HEADER_STRUCT.size :]
+    if _compute_row_checksum(key, value) != crc:
         exits.exit_fatally(ExitCode.DAMAGED, "a log entry fails its checksum", index=index, next=RUNBOOK_LINK)
     return command, index, term

@@ -34,9 +34,9 @@ from typing import NoReturn
 
 from cluster.raft.elections import PreVote
 from cluster.raft.journal import Journal
-from cluster.raft.replica import Replica, Role, Timing, payload_of
-from cluster.raft.skew import ClockSkew
-from cluster.raft.slow_disk import DiskStall
+from cluster.raft.replica import RaftTiming, Replica, Role, extract_entry_payload
+from cluster.raft.skew import ClockSkewMonitor
+from cluster.raft.slow_disk import DiskStallBuffer
 from cluster.raft.store_identities import KnownStore, PeerStores, StoreReport
 from cluster.raft.wire import RaftMessage
 from cluster.runtime import exits
@@ -46,15 +46,17 @@ from cluster.runtime.randomness import Entropy
 from swoosh.errors import CorruptDataError
 
 TERM_JUMP_MAX = 1 << 20
-"""A peer may be this many terms ahead. Elections cannot get further; a forged higher term would block the cluster for
-ever."""
+"""A peer's term may be at most this far ahead of this node's term.
 
-ELECTIONS = frozenset({"request_vote", "response_vote", "pv", "pv_ok", "timeout_now"})
-"""Messages that only members with accepted stores may exchange."""
+Real elections cannot get further ahead, and a forged higher term would block the cluster for ever.
+"""
+
+ELECTION_MESSAGE_TYPES = frozenset({"request_vote", "response_vote", "pv", "pv_ok", "timeout_now"})
+"""These message types belong to elections, so only members with accepted stores may exchange them."""
 
 
 class InvalidPeerMessage(Exception):
-    """Raised when a peer sent something that no correct member sends. Its link must be closed."""
+    """Signals that a peer has sent a message that no correct member sends. The link to that peer must be closed."""
 
 
 class MessageFilter:
@@ -71,11 +73,11 @@ class MessageFilter:
         send_raw: Callable[[str, RaftMessage], bool],
         stamp_of: Callable[[bytes], int],
         latest_stamp: Callable[[int], int],
-        skew: ClockSkew,
-        stall: DiskStall,
+        skew: ClockSkewMonitor,
+        stall: DiskStallBuffer,
         clock: Clock,
         entropy: Entropy,
-        timing: Timing,
+        timing: RaftTiming,
     ) -> None:
         """Create the filter.
 
@@ -114,7 +116,7 @@ class MessageFilter:
         match message["type"]:
             case "append_entries":
                 self._leader_of_term = (message["term"], self._me)
-                return message | {"seen": self.known_stores()}
+                return message | {"seen": self.build_store_report()}
             case "timeout_now":
                 return message
             case "request_vote" | "response_vote":
@@ -137,7 +139,7 @@ class MessageFilter:
             stamped |= {"success": False, "reset": True}  # asks for the rest, without counting this copy
         return stamped
 
-    def known_stores(self) -> StoreReport:
+    def build_store_report(self) -> StoreReport:
         """Return what this node knows about every member's store, including its own."""
         return self._members.build_report(self._me, KnownStore(self._journal.incarnation.hex(), self._journal.sequence))
 
@@ -155,7 +157,9 @@ class MessageFilter:
         if term > self._core.raftCurrentTerm + TERM_JUMP_MAX:
             raise InvalidPeerMessage(f"term {term} is too far ahead of ours, {self._core.raftCurrentTerm}")
         self._record_store_reports(peer, message)
-        if message["type"] in ELECTIONS and (self._journal.rejoining or not self._members.has_accepted_store(peer)):
+        if message["type"] in ELECTION_MESSAGE_TYPES and (
+            self._journal.rejoining or not self._members.has_accepted_store(peer)
+        ):
             return None
         return handler(peer, message)
 
@@ -173,9 +177,9 @@ class MessageFilter:
         self._members.record_sequence(peer, linked.incarnation, message["b"])
 
     def merge_known_stores(self, peer: str, seen: StoreReport) -> None:
-        """Record what a peer knows about every member's store.
+        """Record the report ``seen``, in which ``peer`` says what it knows about every member's store.
 
-        Stop this node if the peer has seen more of this node's store than it holds.
+        Stop this node if the peer has seen newer data of this node's store than the store now holds.
         """
         self._journal.check_not_rolled_back(*seen.get(self._me, ("", 0)))
         if self._members.merge_report(peer, seen):
@@ -202,9 +206,10 @@ class MessageFilter:
         self._leader_of_term = (term, peer)
 
     def _is_stamped_too_far_ahead(self, message: RaftMessage) -> bool:
-        """Return whether an append comes from a leader whose clock runs too far ahead of ours.
+        """Return whether an append ``message`` has a new entry whose timestamp is too far ahead of this node's clock.
 
-        Committed entries are accepted whatever their stamp. The others are accepted once our clock has caught up.
+        Committed entries are accepted whatever their timestamp. Uncommitted entries are accepted once this node's clock
+        has caught up.
         """
         limit = self._latest_stamp(0)
         if self._ahead:
@@ -213,7 +218,7 @@ class MessageFilter:
                 return True
         self._ahead = None
         for command, index, term in message["entries"]:
-            payload = payload_of(command)
+            payload = extract_entry_payload(command)
             if payload is None or self._journal.term_at(index) == term or (stamp := self._read_stamp(payload)) <= limit:
                 continue
             if index > message["commit_index"]:
@@ -269,14 +274,18 @@ class MessageFilter:
 
 
 def strip_known_entries(journal: Journal, append: RaftMessage) -> tuple[RaftMessage, int | None]:
-    """Remove the entries that this log already holds from an append. Return the append and the last index it covers.
+    """Remove the entries that this node's log already holds from the message ``append``.
 
-    What remains either extends the log or starts with a real conflict. So the library's cut (everything after the
-    anchor) removes only entries that the leader's log is known not to have. The commit index is limited to the covered
-    index: entries beyond it were never compared with the leader's.
+    Return the message and the last log index that it covers.
 
-    If the anchor does not match, the message is returned unchanged, with None; the library then answers "further back".
-    Stops the node if an equal (index, term) holds other bytes, which Raft §5.3 rules out.
+    The remaining entries either extend the log or start with a real conflict. PySyncObj deletes everything after the
+    message's anchor (`prevLogIdx`), and thus deletes only entries that the leader's log is known not to have. The
+    commit index is limited to the covered index, because later entries were never compared with the leader's.
+
+    If the anchor does not match this log, return the message unchanged, with None. PySyncObj then asks the leader for
+    earlier entries.
+
+    Stop the node if an entry with an equal index and term holds other bytes, which Raft §5.3 rules out.
     """
     anchor = append["prevLogIdx"]
     if journal.term_at(anchor) != append["prevLogTerm"]:

@@ -1,11 +1,11 @@
 """Replaces some module globals of PySyncObj, and checks the library's version.
 
 The library has no parameter for its clock, its poller or a journal object, and the message filter needs some of its
-private attributes. So this package relies on private names of exactly one release, and refuses any other at import: a
-release that renames an attribute could otherwise switch off a safety rule without an error.
+private attributes. So this package relies on private names of exactly one release, and refuses any other release at
+import. A release that renames an attribute could otherwise switch off a safety rule without an error.
 
-`patch_library` also disables pickle in the library, which uses it for its log, its snapshots and its wire format. If
-some code path still calls it, the process ends instead of running code from outside.
+`patch_pysyncobj` also disables pickle, which the library uses for its log, its snapshots and its wire format. If some
+code path still calls pickle, the process ends instead of running code from outside.
 """
 
 from __future__ import annotations
@@ -23,19 +23,23 @@ from cluster.runtime import exits
 from cluster.runtime.clock import Clock
 from cluster.runtime.exits import ExitCode
 
-PINNED = "0.3.17"
+PINNED_VERSION = "0.3.17"
 
-if VERSION != PINNED:
+if VERSION != PINNED_VERSION:
     raise ImportError(
-        f"SWOOSH relies on private names of PySyncObj {PINNED}, and found {VERSION}: install pysyncobj=={PINNED} "
+        f"SWOOSH relies on private names of PySyncObj {PINNED_VERSION}, and found {VERSION}: "
+        f"install pysyncobj=={PINNED_VERSION} "
         "(`uv sync --locked`)"
     )
 
 socket.inet_ntop = _socket.inet_ntop  # importing the library replaces it by one that works only on Windows
 
 
-def patch_library(clock: Clock) -> None:
-    """Replace the library's module globals, for the whole process. Nodes in one process share one monotonic clock."""
+def patch_pysyncobj(clock: Clock) -> None:
+    """Replace PySyncObj's module globals for the journal, poller, clock and pickle.
+
+    The change affects the whole process, so all nodes in one process share one monotonic clock.
+    """
     replacements: dict[str, object] = {
         "createJournal": _use_given_journal,
         "createPoller": _NoPoller,
@@ -49,7 +53,11 @@ def patch_library(clock: Clock) -> None:
 
 
 def _use_given_journal(journal: Journal) -> Journal:
-    """Return our journal object, which `SyncObjConf.journalFile` carries instead of a file name."""
+    """Return ``journal`` unchanged.
+
+    This replaces PySyncObj's journal factory, so that `SyncObjConf.journalFile` can carry a journal object instead of a
+    file name.
+    """
     return journal
 
 

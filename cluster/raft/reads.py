@@ -23,31 +23,38 @@ from functools import partial
 from typing import Any
 
 from cluster.raft.journal import Journal
-from cluster.raft.replica import Replica, Timing
+from cluster.raft.replica import RaftTiming, Replica
 from cluster.raft.store_identities import PeerStores
 from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock, TimerHandle
 
 
 class ReadUnavailable(Exception):
-    """Raised when a read cannot be answered as asked. It changed nothing, so it is safe to retry on any node."""
+    """Signals that a read cannot be answered with the requested consistency.
+
+    The read has changed nothing, so it is safe to retry on any node.
+    """
 
 
 class NotLeader(ReadUnavailable):
-    """Raised when this node is not the leader or cannot reach one, or when leadership changed during the read."""
+    """Signals that this node is not the leader or cannot reach the leader, or that leadership has changed during
+    the read.
+    """
 
 
 class NoQuorum(ReadUnavailable):
-    """Raised when the deadline passed before a majority confirmed the leader, or before the index was applied here."""
+    """Signals that a read's deadline has passed before a majority confirmed the leader, or before this node applied
+    the read index.
+    """
 
 
 ReadCallback = Callable[[int | ReadUnavailable], None]
-"""Called once, with the index or the refusal."""
+"""Receives the read index of a linearizable read, or the read's refusal. It is called once."""
 
 
 @dataclass(eq=False, slots=True)
 class PendingRead:
-    """A linearizable read that waits for its read index."""
+    """Holds a linearizable read that waits for its read index."""
 
     answer: ReadCallback
     timer: TimerHandle
@@ -63,7 +70,7 @@ class PendingRead:
 
 @dataclass(slots=True)
 class ConfirmationRound:
-    """One round in which the leader asks the members to confirm its term, on behalf of all `reads`."""
+    """Tracks one round in which the leader asks the members to confirm its term, on behalf of all `reads`."""
 
     id: int
     term: int
@@ -76,10 +83,8 @@ class ConfirmationRound:
 class LinearizableReads:
     """Obtains read indexes for one node's linearizable reads, and waits until they are applied.
 
-    Args:
-        leader: returns the member that this node believes to be the leader.
-        raw: sends a message to a member; False if it could not be sent.
-        kick: asks for a tick of consensus.
+    ``leader`` returns the member that this node believes to be the leader. ``send_raw`` sends a message to a member,
+    and returns False if it could not be sent. ``request_tick`` asks for a tick of Raft.
     """
 
     def __init__(
@@ -94,7 +99,7 @@ class LinearizableReads:
         send_raw: Callable[[str, RaftMessage], bool],
         request_tick: Callable[[], None],
         clock: Clock,
-        timing: Timing,
+        timing: RaftTiming,
     ) -> None:
         self._core, self._journal, self._me, self._peers = core, journal, me, tuple(peers)
         self._members, self._leader, self._send_raw, self._request_tick = members, leader, send_raw, request_tick
@@ -133,8 +138,9 @@ class LinearizableReads:
     async def catch_up(self, deadline: float) -> int:
         """Wait until this node has applied everything that was committed before the call, and return the read index.
 
-        A follower asks the leader, and asks again if leadership moves. Raise NotLeader if no leader could be asked
-        before `deadline`, and NoQuorum if no leader could confirm itself or this node is too far behind.
+        A follower asks the leader for the index, and asks again if leadership moves. Raise NotLeader if no leader could
+        be asked before `deadline`, and NoQuorum if no leader could confirm its leadership or this node is too far
+        behind.
         """
         while True:
             answered: asyncio.Future[int] = asyncio.get_running_loop().create_future()
@@ -150,10 +156,10 @@ class LinearizableReads:
                 return index
 
     def request_read_index(self, answer: ReadCallback, deadline: float) -> None:
-        """Request the index for a linearizable read, on any node.
+        """Request the read index for a linearizable read, on any node.
 
-        `answer` gets the index, or a refusal after which `catch_up` may still succeed. Until that index is applied
-        here, the state is too old for the read.
+        `answer` is called with the index, or with a refusal, after which a retry may still succeed. This node's state
+        is too old for the read until the node has applied that index.
         """
         if self._closed:
             answer(NotLeader(self._closed))
@@ -164,9 +170,9 @@ class LinearizableReads:
             self._queue_for_leader(answer, deadline)
 
     async def wait_applied(self, index: int, deadline: float) -> None:
-        """Wait until `index` is applied here.
+        """Wait until this node has applied the log entry at `index`.
 
-        Raise NoQuorum at `deadline` (monotonic seconds), or NotLeader if closed.
+        Raise NoQuorum at `deadline` (monotonic seconds), or NotLeader if `close` has been called.
         """
         if self._closed:
             raise NotLeader(self._closed)
@@ -201,21 +207,21 @@ class LinearizableReads:
             _resolve_future(heapq.heappop(self._unapplied)[2], None)
 
     def close(self, reason: str) -> None:
-        """Refuse every read, now and later."""
+        """Refuse all waiting reads and all future reads with ``reason``."""
         self._closed = reason
         refusal = NotLeader(reason)
         self._refuse_leader_reads(refusal)
         for _, _, applied in self._unapplied:
             _resolve_future(applied, refusal)
         for reads in (self._unasked, *(reads for _, reads in self._asked.values())):
-            _resolve_all(reads, refusal)
+            _resolve_reads(reads, refusal)
 
     def refuse_reads_sent_to(self, peer: str | None, reason: str) -> None:
         """Refuse the reads whose index was requested from `peer`."""
         for number, (asked, reads) in list(self._asked.items()):
             if asked == peer:
                 del self._asked[number]
-                _resolve_all(reads, NotLeader(reason))
+                _resolve_reads(reads, NotLeader(reason))
 
     def _create_read(self, answer: ReadCallback, deadline: float, timeout_reason: str) -> PendingRead:
         """Create a pending read that is refused with ``timeout_reason`` at its deadline."""
@@ -231,7 +237,7 @@ class LinearizableReads:
     def _refuse_leader_reads(self, refusal: ReadUnavailable) -> None:
         reads = (self._round.reads if self._round else []) + self._waiting
         self._round, self._waiting = None, []
-        _resolve_all(reads, refusal)
+        _resolve_reads(reads, refusal)
 
     def _open_round(self) -> None:
         reads, self._waiting = self._waiting, []
@@ -248,7 +254,7 @@ class LinearizableReads:
     def _close_if_confirmed(self, current: ConfirmationRound) -> None:
         if 2 * (len(current.confirmed) + 1) > len(self._peers) + 1:
             self._round = None
-            _resolve_all(current.reads, current.index)
+            _resolve_reads(current.reads, current.index)
 
     def _on_confirmation(self, peer: str, message: RaftMessage) -> None:
         current = self._round
@@ -290,23 +296,25 @@ class LinearizableReads:
         self._unasked.append(self._create_read(answer, deadline, late))
 
     def _send_index_query(self) -> None:
-        """Send the leader one request for a read index, for all reads that have arrived since the last one."""
+        """Send the leader a single request for a read index, on behalf of all reads that have arrived since the
+        previous request.
+        """
         reads, self._unasked = self._unasked, []
         leader, number = self._leader(), next(self._ids)
         if not self._closed and leader is not None and self._send_raw(leader, {"type": "index_query", "id": number}):
             self._asked[number] = (leader, reads)
         else:
-            _resolve_all(reads, NotLeader(f"{self._me} knows no leader it can reach"))
+            _resolve_reads(reads, NotLeader(f"{self._me} knows no leader it can reach"))
 
     def _on_index_answer(self, peer: str, message: RaftMessage) -> None:
         asked, reads = self._asked.get(message["id"], ("", []))
         if asked == peer:
             del self._asked[message["id"]]
             index = message["index"]
-            _resolve_all(reads, NotLeader(f"{peer} could not confirm that it leads") if index is None else index)
+            _resolve_reads(reads, NotLeader(f"{peer} could not confirm that it leads") if index is None else index)
 
 
-def _resolve_all(reads: list[PendingRead], outcome: int | ReadUnavailable) -> None:
+def _resolve_reads(reads: list[PendingRead], outcome: int | ReadUnavailable) -> None:
     for read in reads:
         read.resolve(outcome)
 

@@ -46,7 +46,7 @@ class Role(Enum):
     LEADER = auto()
 
 
-_ROLES = {
+_ROLE_BY_LIBRARY_STATE = {
     library._RAFT_STATE.FOLLOWER: Role.FOLLOWER,
     library._RAFT_STATE.CANDIDATE: Role.CANDIDATE,
     library._RAFT_STATE.LEADER: Role.LEADER,
@@ -54,29 +54,39 @@ _ROLES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Timing:
-    """The timing of Raft's heartbeats, elections and clock checks, in seconds unless the name says otherwise."""
+class RaftTiming:
+    """Holds the timing of Raft's heartbeats, elections and clock checks.
+
+    Values are in seconds unless the field's name says otherwise.
+    """
 
     heartbeat: float = 0.05
     election_min: float = ELECTION_MIN_SECONDS
     election_max: float = 1.0
     skew_max_us: int = 500_000
-    """A leader whose wall clock is further than this from the members' median hands leadership over."""
+    """A leader hands leadership over if its wall clock is more than this many microseconds from the median of the
+    members' clocks.
+    """
     ahead_max_us: int = 2_000_000
-    """A follower refuses new entries stamped further than this ahead of its own wall clock."""
+    """A follower refuses new entries whose timestamp is more than this many microseconds ahead of its own wall
+    clock.
+    """
 
     @property
     def quiet_heartbeat(self) -> float:
-        """The interval between heartbeats while the leader has nothing new to send.
+        """Return the seconds between heartbeats while the leader has nothing new to send.
 
-        Three of them fit into the shortest election timeout, and also into the default one, because members get a new
-        configuration file one by one.
+        Three such heartbeats fit into the shortest configured election timeout. They also fit into the default timeout,
+        because members get a new configuration file one by one, so some members may still use the default.
         """
         return max(self.heartbeat, min(self.election_min, ELECTION_MIN_SECONDS) / 3)
 
 
 class RaftMember(Node):
-    """A node id whose hash is the same in every process, so that a seed replays the same schedule."""
+    """Identifies a node to PySyncObj.
+
+    Its hash is the same in every process, so that a simulation's seed replays the same schedule.
+    """
 
     def __hash__(self) -> int:
         return zlib.crc32(self.id.encode())
@@ -84,7 +94,7 @@ class RaftMember(Node):
 
 @dataclass(frozen=True, slots=True)
 class InFlightAppend:
-    """An append with entries that the peer has not answered yet."""
+    """Describes an append message with entries that a peer has not answered yet."""
 
     term: int
     last_index: int
@@ -92,14 +102,15 @@ class InFlightAppend:
 
 
 class ApplySuspended(Exception):
-    """Raised to end the library's loop over committed entries, once this node may apply nothing more."""
+    """Ends PySyncObj's loop over committed entries, once this node may apply no more entries."""
 
 
 class Replica(SyncObj):
-    """The Raft core: PySyncObj's `SyncObj` with safe replication and applying.
+    """Implements the Raft core, which is PySyncObj's `SyncObj` with its replication and its applying of entries
+    replaced by safe versions.
 
-    Names without an underscore are ours. They are methods, never properties, because the library calls `getattr` on
-    every attribute before the object is complete.
+    The public names that this class adds are methods and never properties, because the library calls `getattr` on every
+    attribute before the object is complete.
     """
 
     def __init__(
@@ -111,7 +122,7 @@ class Replica(SyncObj):
         transport: Transport,
         clock: Clock,
         entropy: Entropy,
-        timing: Timing,
+        timing: RaftTiming,
         apply: Callable[[int, int, bytes | None], object],
         on_elected: Callable[[], None],
         on_behind: Callable[[str], None],
@@ -131,7 +142,7 @@ class Replica(SyncObj):
         self._applied = 1
         self._suspended = False
         self.may_campaign = False
-        pysyncobj_internals.patch_library(clock)
+        pysyncobj_internals.patch_pysyncobj(clock)
         super().__init__(
             RaftMember(me),
             [RaftMember(peer) for peer in peers],
@@ -152,14 +163,14 @@ class Replica(SyncObj):
             exits.exit_fatally(
                 ExitCode.BUG, "an entry would be applied out of order", index=index, applied=self._applied
             )
-        result = self._apply(index, cast(int, self._journal.term_at(index)), payload_of(command))
+        result = self._apply(index, cast(int, self._journal.term_at(index)), extract_entry_payload(command))
         self._applied = index
         return result
 
     def _SyncObj__applyLogEntries(self) -> bool:
         """Apply the committed entries, unless a sync of the journal is under way.
 
-        A write of the state would have to wait for that sync, and would depend on data that is not durable.
+        During a sync, a write of the state would have to wait, and would depend on data that is not durable yet.
         """
         try:
             return not self._journal.is_writing and bool(super()._SyncObj__applyLogEntries())
@@ -174,13 +185,18 @@ class Replica(SyncObj):
         self._plan_heartbeat()
 
     def _plan_heartbeat(self) -> None:
-        """Choose the time of the next heartbeat. It can wait once all peers know that the whole log is committed."""
+        """Choose the time of the next heartbeat.
+
+        Heartbeats are less frequent once all peers know that the whole log is committed.
+        """
         is_quiet = all(self._sent_commit.get(peer) == self._journal.last_index for peer in self.connected_peers())
         pause = self._timing.quiet_heartbeat if is_quiet else self._timing.heartbeat
         self._SyncObj__newAppendEntriesTime = self._beat_at + pause
 
     def _SyncObj__tryLogCompaction(self) -> None:
-        """Do nothing: the library would write the whole state as a pickle. The log is cut in retention.py."""
+        """Do nothing, because PySyncObj's own compaction would write the whole state as a pickle. retention.py
+        compacts the log instead.
+        """
 
     def _SyncObj__generateRaftTimeout(self) -> float:
         spread = self._timing.election_max - self._timing.election_min
@@ -189,7 +205,7 @@ class Replica(SyncObj):
     # --- replication --------------------------------------------------------------------------------------------------
 
     def replicate(self) -> None:
-        """On the leader, send missing entries at once to all peers that have none in flight."""
+        """On the leader, send missing entries at once to every peer that has no append in flight."""
         if self.is_leader():
             for peer in self.connected_peers():
                 if self._lacks_entries(peer):
@@ -197,9 +213,9 @@ class Replica(SyncObj):
             self._plan_heartbeat()
 
     def send_empty_heartbeats(self) -> None:
-        """Send empty appends at the pace of heartbeats while the leader is stalled.
+        """Send appends without entries at the pace of heartbeats, while the leader waits for a slow disk.
 
-        Their commit index is that of the last tick, so everything that it covers is durable.
+        These appends carry the commit index of the last tick, so they cover only durable entries.
         """
         if self.is_leader() and self._clock.monotonic() > self._SyncObj__newAppendEntriesTime:
             self._beat_at = self._clock.monotonic()
@@ -213,20 +229,24 @@ class Replica(SyncObj):
             self._send_append(peer, entries=False)
 
     def on_append_response(self, peer: str, next_index: int, reset: bool) -> None:
-        """Stop treating a peer's append as in flight, if the peer's response covers or rejects it."""
+        """Stop treating the last append to ``peer`` as in flight, if the peer's response acknowledges or rejects
+        that append.
+        """
         flight = self._flights.get(peer)
         if flight and (reset or next_index > flight.last_index):
             del self._flights[peer]
 
     def set_next_index(self, peer: str, next_index: int) -> None:
-        """Set the next entry to send to a peer whose acknowledgements do not count, not even as a sign of life."""
+        """Set the index of the next entry to send to ``peer``, without counting the peer's response as an
+        acknowledgement or as a sign of life. This is for a peer whose store is not accepted.
+        """
         self._SyncObj__raftNextIndex[RaftMember(peer)] = next_index
 
     def reset_peer_progress(self, peer: str) -> None:
-        """Forget what a peer has acknowledged, because its link has ended or begun.
+        """Forget which entries ``peer`` has acknowledged, because the link to it has ended or begun.
 
-        Its disk may have been restored to an earlier state, so entries count again only when it acknowledges them
-        again.
+        The peer's disk may have been restored to an earlier state, so its entries count again only once it acknowledges
+        them again.
         """
         self._flights.pop(peer, None)
         self._sent_commit.pop(peer, None)
@@ -238,10 +258,10 @@ class Replica(SyncObj):
         return reachable and self._get_append_in_flight(peer) is None
 
     def _get_append_in_flight(self, peer: str) -> InFlightAppend | None:
-        """Return the append that a peer has not answered yet, or None.
+        """Return the append that ``peer`` has not answered yet, or None.
 
-        After an election timeout the append no longer counts and is sent again, because the peer may have dropped it
-        without a response on account of its timestamp.
+        An append that is older than an election timeout no longer counts, so that it is sent again. The peer may have
+        dropped it without a response because of its timestamp.
         """
         flight = self._flights.get(peer)
         overdue = self._clock.monotonic() - self._timing.election_max
@@ -278,7 +298,7 @@ class Replica(SyncObj):
     # --- for the message filter and the driver ------------------------------------------------------------------------
 
     def role(self) -> Role:
-        return _ROLES[self._SyncObj__raftState]
+        return _ROLE_BY_LIBRARY_STATE[self._SyncObj__raftState]
 
     def is_leader(self) -> bool:
         return self._isLeader()
@@ -287,8 +307,8 @@ class Replica(SyncObj):
         leader = self._getLeader()
         return leader.id if leader else None
 
-    def library_node(self, peer: str) -> Node:
-        """Return the object by which the library identifies a peer."""
+    def get_library_node(self, peer: str) -> Node:
+        """Return the object by which PySyncObj identifies ``peer``."""
         return RaftMember(peer)
 
     def connected_peers(self) -> list[str]:
@@ -299,11 +319,13 @@ class Replica(SyncObj):
         return self._SyncObj__raftMatchIndex.get(RaftMember(peer), 0)
 
     def is_alone(self) -> bool:
-        """Return whether the group has a single member."""
+        """Return whether this node is the only member of the Raft group."""
         return not self._SyncObj__otherNodes
 
     def resume(self, applied: int) -> None:
-        """Continue from the state store, which holds every entry up to `applied`."""
+        """Set the Raft core's applied and commit indexes from the state store, which holds every entry up to the
+        index `applied`.
+        """
         self._applied = self._SyncObj__raftLastApplied = max(1, applied)
         self._SyncObj__raftCommitIndex = max(self.raftCommitIndex, self._applied)
         self._journal.setRaftCommitIndex(self.raftCommitIndex)
@@ -311,8 +333,8 @@ class Replica(SyncObj):
     def append(self, payload: bytes, callback: Callable[[object, int], None]) -> None:
         """Append one regular entry to the leader's own log at once.
 
-        `callback(result, FAIL_REASON)` reports its result. It is called at most once, and never if the process stops
-        first.
+        `callback(result, FAIL_REASON)` reports the entry's result. The callback is called at most once, and never if
+        the process stops first.
         """
         if len(payload) >= COMMAND_BYTES_MAX:
             exits.exit_fatally(ExitCode.BUG, "a log entry is too long", bytes=len(payload), limit=COMMAND_BYTES_MAX - 1)
@@ -320,21 +342,23 @@ class Replica(SyncObj):
         self._checkCommandsToApply()
 
     def refuse_forward(self, message: RaftMessage) -> None:
-        """Fail a command that the library wants to forward to the leader. We never forward here."""
+        """Fail a command that PySyncObj wants to forward to the leader. SWOOSH never forwards proposals through
+        Raft.
+        """
         callback = self._SyncObj__commandsWaitingReply.pop(message.get("request_id", 0), None)
         if callback is not None:
             callback(None, library.FAIL_REASON.NOT_LEADER)
 
     def hand_over(self, peer: str) -> None:
-        """Ask a peer that stores our whole log to campaign at once (Raft dissertation §3.10)."""
+        """Ask ``peer``, which must store this leader's whole log, to campaign at once (Raft dissertation §3.10)."""
         self.transferLeadership(RaftMember(peer))
 
     def receive(self, peer: str, message: RaftMessage) -> None:
         """Pass the library a message that the message filter has accepted."""
         self._SyncObj__onMessageReceived(RaftMember(peer), message)
 
-    def next_deadline(self) -> float:
-        """Return when the next heartbeat or election is due, even if no message arrives."""
+    def get_next_timer_deadline(self) -> float:
+        """Return the monotonic time at which the next heartbeat or election is due if no message arrives."""
         if not self.is_leader():
             return self.election_deadline()
         return float("inf") if self.is_alone() else self._SyncObj__newAppendEntriesTime
@@ -346,14 +370,14 @@ class Replica(SyncObj):
         self._SyncObj__raftElectionDeadline = deadline
 
     def _SyncObj__connectedToAnyone(self) -> bool:
-        """Return whether the library may campaign now. It calls this only right before it campaigns.
+        """Return whether PySyncObj may campaign now. The library calls this method only right before it campaigns.
 
         The library reads its clock again at that point, so an election may have become due since the pre-vote was
-        checked. Without the permission from the pre-vote, the node does not campaign.
+        checked. This override keeps the node from campaigning without the permission from the pre-vote.
         """
         return self.may_campaign and (self.is_alone() or bool(self._SyncObj__connectedNodes))
 
-    def reset_election(self) -> None:
+    def reset_election_timer(self) -> None:
         """Restart the election timer with a whole timeout. The only member of a group need not wait at all."""
         timeout = 0.0 if self.is_alone() else self._SyncObj__generateRaftTimeout()
         self.set_election_deadline(self._clock.monotonic() + timeout)
@@ -370,14 +394,14 @@ class Replica(SyncObj):
         self._SyncObj__transferInProgress = False
 
 
-def payload_of(command: bytes) -> bytes | None:
+def extract_entry_payload(command: bytes) -> bytes | None:
     """Return the part of a log entry's command that is for the state machine, or None for a no-op."""
     return command[1:] if command[0] == library._COMMAND_TYPE.REGULAR else None
 
 
-def _build_library_config(timing: Timing, journal: Journal, on_elected: Callable[[], None]) -> SyncObjConf:
+def _build_library_config(timing: RaftTiming, journal: Journal, on_elected: Callable[[], None]) -> SyncObjConf:
     def on_state(_old: int, new: int) -> None:
-        if _ROLES[new] is Role.LEADER:
+        if _ROLE_BY_LIBRARY_STATE[new] is Role.LEADER:
             on_elected()
 
     return SyncObjConf(

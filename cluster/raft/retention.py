@@ -1,10 +1,11 @@
-"""Decides how much of the log stays, and helps peers that need older entries.
+"""Decides how much of the Raft log is kept, and helps peers that need older entries.
 
-The log is cut behind the newest checked snapshot, but always keeps the entries that slower peers may still ask for. A
-peer that needs entries from before the cut has to install a snapshot. The leader tells it where the log begins
-(`behind`); the peer installs a snapshot (install.py) and reports which one (`installing`). That report creates a lease:
-the log stays from that entry on, or the peer would be behind again when it is done. Leases are limited in time and
-bytes, since a peer that never finishes must not fill the disks of the others.
+The log is cut behind the newest verified snapshot, but always keeps the entries that slower peers may still ask for. A
+peer that needs entries from before the cut has to install a snapshot. The leader tells that peer where the log begins
+(`behind`), and the peer installs a snapshot (install.py) and reports the snapshot's index (`installing`). That report
+creates a lease, which keeps the log from that index on. Without the lease, the peer would be behind again when it is
+done. Leases are limited in time and bytes, since a peer that never finishes must not fill the disks of the other
+members.
 
 The journal makes the cut itself. This module neither reads nor writes snapshots.
 """
@@ -21,20 +22,26 @@ from cluster.raft.replica import Replica
 from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock
 
-BEHIND_SECONDS = 1.0
-"""The time between two reminders to one peer. The peer may have a new leader by then, so each answer goes to the
-current one."""
+BEHIND_NOTICE_INTERVAL_SECONDS = 1.0
+"""The leader tells a peer at most once in this many seconds that the peer must install a snapshot.
+
+The peer may have a new leader by the next notice, so it always answers its current leader.
+"""
 LEASE_SECONDS = 600.0
-LEASE_BYTES = 1 << 30
-SHARE = 10
-"""A cut drops at least one in this many entries, because each cut leaves a deleted range that later reads must skip."""
+LEASED_LOG_BYTES_MAX = 1 << 30
+COMPACTION_SHARE_DIVISOR = 10
+"""The log is compacted only if that drops at least one in this many entries, because each compaction leaves a
+deleted range that later reads must skip.
+"""
 
 _log = structlog.get_logger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
 class LogLimits:
-    """How much of the log stays behind the newest snapshot: this many entries, unless they exceed this many bytes."""
+    """Says how much of the Raft log is kept even if a snapshot covers it: the last ``entries`` entries, or fewer if
+    they exceed ``size`` bytes.
+    """
 
     entries: int = 10_000
     size: int = 256 << 20
@@ -45,7 +52,9 @@ DEFAULT_LOG_LIMITS = LogLimits()
 
 @dataclass(frozen=True, slots=True)
 class LogLease:
-    """A promise to a peer that installs a snapshot, that the log is kept from `index` on until the time `until`."""
+    """Promises a peer that is installing a snapshot that the log is kept from `index` on, until the monotonic time
+    `until`.
+    """
 
     index: int
     until: float
@@ -77,9 +86,10 @@ class LogRetention:
     # --- the cut ------------------------------------------------------------------------------------------------------
 
     def compact(self, behind: int, applied: int) -> bool:
-        """Drop the entries that are neither retained nor leased, and return whether any were dropped.
+        """Drop the log entries that the snapshot at the index ``behind`` covers, unless the log's limits or a peer's
+        lease keep them. Return whether any entries were dropped.
 
-        Call this between two ticks. The next barrier makes it durable.
+        Call this between two ticks. The next sync of the journal makes the change durable.
         """
         first = self._find_new_first_index(behind, applied)
         if first is not None:
@@ -87,7 +97,7 @@ class LogRetention:
         return first is not None
 
     def cut_before(self, first: int) -> None:
-        """Drop the entries before `first`, even retained or leased ones.
+        """Drop the log entries before the index `first`, even if the log's limits or a peer's lease would keep them.
 
         `first` must precede the last applied entry.
         """
@@ -97,25 +107,28 @@ class LogRetention:
         self._leases = {peer: lease for peer, lease in self._leases.items() if lease.index >= first}
 
     def _find_new_first_index(self, behind: int, applied: int) -> int | None:
-        """Return where the log would begin after a compaction, or None if that would drop too little.
+        """Return the index at which the log would begin after a compaction, or None if the compaction would drop too
+        few entries.
 
-        At least two entries stay, the last applied one and the one before it: a restart needs them.
+        The last applied entry and its predecessor are always kept, because a restart needs them.
         """
         journal = self._journal
         kept = max(journal.last_index - self._keep.entries + 1, 0)
         if journal.size > self._keep.size:
-            kept = max(kept, journal.first_index_within_size(self._keep.size))
-        first = min(kept, behind - 1, applied - 1, *self.leases().values())
-        return first if SHARE * (first - journal.first_index) >= len(journal) else None
+            kept = max(kept, journal.find_first_index_within_size(self._keep.size))
+        first = min(kept, behind - 1, applied - 1, *self.list_active_leases().values())
+        return first if COMPACTION_SHARE_DIVISOR * (first - journal.first_index) >= len(journal) else None
 
     def needs_snapshot(self) -> bool:
         """Return whether the log exceeds its limit in bytes, and a new snapshot would allow it to be compacted."""
         last = self._journal.last_index
         return self._journal.size > self._keep.size and self._find_new_first_index(last, last) is not None
 
-    def leases(self) -> dict[str, int]:
-        """Return the peers that are installing a snapshot, each with the entry from which the log is kept for it."""
-        now, too_long = self._clock.monotonic(), self._journal.size > LEASE_BYTES
+    def list_active_leases(self) -> dict[str, int]:
+        """Return the peers that are installing a snapshot, each with the index from which the log is kept for that
+        peer. Drop the leases that have ended.
+        """
+        now, too_long = self._clock.monotonic(), self._journal.size > LEASED_LOG_BYTES_MAX
         for peer, lease in list(self._leases.items()):
             if too_long or now >= lease.until or self._core.match_index(peer) >= lease.index:
                 del self._leases[peer]
@@ -124,9 +137,9 @@ class LogRetention:
     # --- between the leader and a peer that is behind -----------------------------------------------------------------
 
     def notify_behind(self, peer: str) -> None:
-        """On the leader, tell a peer that the log does not reach back far enough for it."""
+        """On the leader, tell ``peer`` that the log no longer has the entries that the peer needs."""
         now, first = self._clock.monotonic(), self._journal.first_index
-        if now - self._notified_at.get(peer, -BEHIND_SECONDS) >= BEHIND_SECONDS:
+        if now - self._notified_at.get(peer, -BEHIND_NOTICE_INTERVAL_SECONDS) >= BEHIND_NOTICE_INTERVAL_SECONDS:
             self._notified_at[peer] = now
             term, first_term = self._core.raftCurrentTerm, self._journal.term_at(first)
             self._send_raw(peer, {"type": "behind", "t": term, "first": first, "first_term": first_term})

@@ -1,22 +1,23 @@
-"""Measures how far this node's wall clock is from those of the other members.
+"""Measures how far this node's wall clock is from the clocks of the other members.
 
-The leader's wall clock stamps entries, and everything timed (windows, grace periods, the age of facts) is judged by
-those stamps alone. A leader with a wrong clock would close windows early or keep them open, on every node alike. So
-each node asks the others for their time twice a second and keeps the newest answer of each. The messages are `clock
-{at}` and `clock_ok {at, wall_us}`; `at` is the asker's own uptime in microseconds, returned unchanged.
+The leader's wall clock stamps log entries, and everything that depends on time (windows, grace periods, the age of
+facts) is judged by those stamps alone. A leader with a wrong clock would close windows early or keep them open, on
+every node alike. So each node asks the others for their time twice a second, and keeps each member's newest answer. The
+messages are `clock {at}` and `clock_ok {at, wall_us}`. `at` is the asker's own uptime in microseconds, returned
+unchanged.
 
 An answer that arrives `d` seconds after its question gives the other clock to within d/2 (Cristian 1989). That error
 always counts in favour of this node, so a slow link or a long pause never makes a good clock look wrong.
 
-If all clocks jump together, as after a mistake of their time server, no comparison shows it, and one entry stamped
-hours ahead would block the log for hours. So each node also compares the median with the time that has passed
+If all clocks jump together, as after a mistake of their time server, no comparison shows the jump, and one entry
+stamped hours ahead would block the log for hours. So each node also compares the clocks with the time that has passed
 (`detect_jump`).
 
 This module never sets a clock and never chooses a stamp.
 
-While the newest stamp is ahead of the leader's clock, the leader answers every proposal with `CLOCK`, not only the
-timed ones: guards read facts that age, claims expire, and each HLC is compared with the stamp. A pause is short and
-visible; a verdict based on frozen time would look normal and be wrong.
+While the newest stamp is ahead of the leader's clock, the leader answers every proposal with `CLOCK`, and not only the
+proposals that obviously depend on time. Guards read facts that age, claims expire, and each HLC is compared with the
+stamp. A pause is short and visible, whereas a verdict based on frozen time would look normal and be wrong.
 """
 
 from __future__ import annotations
@@ -28,16 +29,20 @@ from typing import Any, NamedTuple
 from cluster.runtime.clock import Clock
 
 PROBE_SECONDS, PROBE_SECONDS_MAX = 0.5, 0.75
-FRESH_SECONDS = 5 * PROBE_SECONDS
+CLOCK_SAMPLE_VALID_SECONDS = 5 * PROBE_SECONDS
 JUMP_WAIT_SECONDS_MAX = 300.0
-"""A jump of all clocks is accepted once it has lasted as long as the jump is large, but after this time at the
-latest."""
+"""A jump of all clocks is accepted once it has lasted for as many seconds as the clocks have jumped, but after this
+many seconds at the latest.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ClockSample:
-    """A peer's wall clock relative to our uptime, in microseconds, give or take `error`. Our wall clock may jump after
-    the comparison; the uptime cannot, and it goes on while the machine sleeps."""
+    """Holds a peer's wall clock relative to this node's uptime, in microseconds, give or take `error`.
+
+    The uptime is the reference because this node's wall clock may jump after the comparison. The uptime cannot jump,
+    and goes on while the machine sleeps.
+    """
 
     theirs: int
     error: int
@@ -45,23 +50,27 @@ class ClockSample:
 
 
 class ClockOffset(NamedTuple):
-    """How far another wall clock is ahead of this node's now, in microseconds, give or take `error`."""
+    """Says by how many microseconds another node's wall clock is ahead of this node's clock now, give or take
+    `error`.
+    """
 
     ahead: int
     error: int
 
 
 class ClockJump(NamedTuple):
-    """How far all clocks have jumped in microseconds (forward if positive), and the seconds until that is accepted."""
+    """Says by how many microseconds all clocks have jumped (forward if positive), and how many seconds are left
+    until the jump is accepted.
+    """
 
     us: int
     left: float
 
 
-class ClockSkew:
-    """Measures the offsets of the peers' clocks from this node's, and judges whose clock is wrong.
+class ClockSkewMonitor:
+    """Measures the offsets of the peers' clocks from this node's clock, and judges whose clock is wrong.
 
-    Each majority includes the node itself, with no offset and no error.
+    Wherever a majority of clocks is needed, this node's own clock counts too, with no offset and no error.
     """
 
     def __init__(
@@ -97,60 +106,69 @@ class ClockSkew:
         self._samples.pop(peer, None)
         self._asked_at.pop(peer, None)
 
-    def last_answered_probe_at(self, peer: str) -> float:
-        """Return when the newest probe that a peer has answered was sent, in seconds of uptime.
+    def get_last_answered_probe_time(self, peer: str) -> float:
+        """Return when this node sent the newest clock probe that ``peer`` has answered, in seconds of uptime.
 
-        Everything that the peer sent before its response has arrived, so no message still in flight is older.
+        Everything that the peer sent before its response has arrived, so no message that is still in flight is older
+        than that time.
         """
         return self._asked_at.get(peer, float("-inf"))
 
     def has_majority_samples(self) -> bool:
-        """Return whether there are recent samples of the clocks of a majority."""
-        return self._is_majority(len(self._current_offsets()) + 1)
+        """Return whether this node has recent samples of the clocks of a majority of the members."""
+        return self._is_majority(len(self._compute_peer_offsets()) + 1)
 
     def is_own_clock_off(self) -> bool:
-        """Return whether this node's clock is too far from the median of a majority.
+        """Return whether this node's clock is too far from the median clock of a majority of the members.
 
-        Return False if that is unknown.
+        Return False if too few clocks are known.
         """
-        offsets = self._current_offsets()
-        return self._is_majority(len(offsets) + 1) and abs(_offset_from_median_us(offsets.values())) > self._limit_us
+        offsets = self._compute_peer_offsets()
+        return (
+            self._is_majority(len(offsets) + 1)
+            and abs(_compute_offset_from_median_us(offsets.values())) > self._limit_us
+        )
 
     def would_majority_accept(self, stamp_us: int, ahead_us: int, counts: Callable[[str], bool]) -> bool:
-        """Return whether a majority would accept an entry with this stamp, at most `ahead_us` ahead of each member's
-        clock.
+        """Return whether a majority would accept an entry with the timestamp ``stamp_us``.
 
-        Only peers for which `counts` is true are counted. An entry that only its leader accepts would block all later
-        entries in the leader's log. `is_own_clock_off` alone is not enough: if a third node is away, two clocks that
-        differ cannot show which is wrong.
+        A member accepts a timestamp that is at most `ahead_us` ahead of its clock. Only peers for which `counts` is
+        true are counted.
+
+        An entry that only its leader accepts would block all later entries in the leader's log. `is_own_clock_off`
+        alone does not prevent that, because while a third node is away, two clocks that differ cannot show which is
+        wrong.
         """
         ours = self._clock.wall_us()
-        offsets = self._current_offsets().items()
+        offsets = self._compute_peer_offsets().items()
         takers = sum(stamp_us - (ours + ahead - error) <= ahead_us for peer, (ahead, error) in offsets if counts(peer))
         return self._is_majority(takers + 1)
 
     def is_peer_clock_off(self, peer: str) -> bool:
         """Return whether a peer's clock is too far from the median of the other clocks that this node knows."""
-        offsets = self._current_offsets()
+        offsets = self._compute_peer_offsets()
         if peer not in offsets:
             return False
         ahead, error = offsets.pop(peer)
         others = (ClockOffset(0, 0), *offsets.values())
         return (
-            abs(_offset_from_median_us(ClockOffset(at - ahead, give + error) for at, give in others)) > self._limit_us
+            abs(_compute_offset_from_median_us(ClockOffset(at - ahead, give + error) for at, give in others))
+            > self._limit_us
         )
 
     def find_slowest_peer(self, peers: Iterable[str], behind_us: int) -> str | None:
         """Return the peer whose clock is furthest behind this node's, or None if none is more than `behind_us`
         behind."""
-        offsets = self._current_offsets()
+        offsets = self._compute_peer_offsets()
         behind = {-(offsets[peer].ahead + offsets[peer].error): peer for peer in peers if peer in offsets}
         most = max(behind, default=0)
         return behind[most] if most > behind_us else None
 
-    def offset_from_median_us(self) -> int:
-        """Return how many microseconds this node's clock is at least ahead of the median. It is negative if behind."""
-        return _offset_from_median_us(self._current_offsets().values())
+    def compute_own_offset_us(self) -> int:
+        """Return the least number of microseconds by which this node's clock is ahead of the median of the members'
+        clocks. The result is negative if this node's clock is behind.
+        """
+        return _compute_offset_from_median_us(self._compute_peer_offsets().values())
 
     def detect_jump(self, limit_us: int) -> ClockJump | None:
         """Return the jump if most clocks have jumped by more than ``limit_us`` and that is not accepted yet, else None.
@@ -159,7 +177,7 @@ class ClockSkew:
         """
         if not self.has_majority_samples():  # this node alone cannot tell its own jump from that of all
             return None
-        own_us, differences = self._clock.wall_us() - self._clock.uptime_us(), self._current_offsets()
+        own_us, differences = self._clock.wall_us() - self._clock.uptime_us(), self._compute_peer_offsets()
         clocks = {"": own_us} | {peer: own_us + ahead for peer, (ahead, _) in differences.items()}
         moved = {member: us - self._steady.get(member, us) for member, us in clocks.items()}
         jumps = [us for us in moved.values() if abs(us) > limit_us]
@@ -182,7 +200,7 @@ class ClockSkew:
     def _is_majority(self, members: int) -> bool:
         return 2 * members > len(self._peers) + 1
 
-    def _current_offsets(self) -> dict[str, ClockOffset]:
+    def _compute_peer_offsets(self) -> dict[str, ClockOffset]:
         """Return the offset of the clock of each peer that has a recent sample."""
         now = self._clock.uptime_us()
         own_us = self._clock.wall_us() - now
@@ -194,14 +212,16 @@ class ClockSkew:
         return {
             peer: ClockOffset(sample.theirs - own_us, sample.error)
             for peer, sample in self._samples.items()
-            if now - sample.taken_at <= FRESH_SECONDS * 1_000_000
+            if now - sample.taken_at <= CLOCK_SAMPLE_VALID_SECONDS * 1_000_000
         }
 
 
-def _offset_from_median_us(differences: Iterable[ClockOffset]) -> int:
-    """Return how far this node's clock is ahead of the median of the given offsets and its own, in microseconds.
+def _compute_offset_from_median_us(differences: Iterable[ClockOffset]) -> int:
+    """Return by how many microseconds this node's clock is ahead of the median of all clocks, which are its own clock
+    and those in ``differences``.
 
-    Two clocks that differ cannot show which is wrong, so with an even number the nearer of the middle two counts.
+    Two clocks that differ cannot show which is wrong. So with an even number of clocks, the median is whichever of the
+    middle two is nearer to this node's clock.
     """
     ordered = sorted([ClockOffset(0, 0), *differences])
     below, above = ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2]

@@ -1,16 +1,16 @@
-"""Holds messages back while this node's disk is slow.
+"""Holds Raft messages back while this node's disk is slow.
 
-If a barrier is not done in time, the node is *stalled* until it is: its consensus core is frozen. Messages from peers
-wait here, in order; the core is not ticked, and it appends and applies nothing. Messages that depend on the write under
-way (acknowledgements, votes, requests for votes) wait here too. So the core sees no difference between a slow sync and
-a fast one, and every argument made for a blocking barrier still holds.
+If a barrier (a sync of the journal) is not done in time, the node is *stalled* until it is, and its consensus core is
+frozen. Messages from peers wait here, in order. The core is not ticked, and it appends and applies nothing. Outgoing
+messages that depend on the write under way (acknowledgements, votes, requests for votes) wait here too. So the core
+sees no difference between a slow sync and a fast sync, and is as safe as with a blocking barrier.
 
 The event loop keeps running. Links stay up, clocks are compared, and local reads and `/health` are answered. A leader
-goes on sending empty heartbeats, which cover only durable entries, but only for `election_min`. After that it falls
-silent, so that the others elect a leader that can write.
+goes on sending empty heartbeats, which cover only durable entries, but only for `election_min`. It then falls silent,
+so that the other members elect a leader that can write.
 
-Waiting messages belong to one link and are dropped when it ends: a message of an old link must never be answered on the
-next.
+Waiting messages belong to one link and are dropped when that link ends, because a message of an old link must never be
+answered on the next link.
 """
 
 from __future__ import annotations
@@ -23,12 +23,15 @@ from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock
 
 HELD_BYTES_MAX = 8 << 20
-"""The most that one peer may have waiting. A peer that sends more loses its link and starts again on the next."""
-MESSAGE_BYTES = 256
-"""The size counted for a message without entries."""
+"""At most this many bytes of one peer's messages may wait for this node's disk.
+
+A peer that sends more loses its link, and starts again on a new link.
+"""
+MESSAGE_OVERHEAD_BYTES = 256
+"""Each waiting message counts as this many bytes, in addition to the size of its entries."""
 
 
-class DiskStall:
+class DiskStallBuffer:
     """Holds back a node's incoming and outgoing Raft messages while a sync of its journal is under way."""
 
     def __init__(
@@ -48,13 +51,14 @@ class DiskStall:
 
     @property
     def is_stalled(self) -> bool:
-        """Whether the core is frozen, because a sync is under way or the messages that waited for one are not
-        handled."""
+        """Return whether the Raft core is frozen, because a sync of the journal is under way or the messages that
+        waited for a sync are not handled yet.
+        """
         return self._journal.is_writing or bool(self._inbound) or bool(self._outbound)
 
     @property
     def seconds(self) -> float | None:
-        """Seconds for which the node has been stalled; None if it is not."""
+        """Return the seconds for which the node has been stalled by its disk, or None if it is not stalled."""
         if not self.is_stalled:
             return None
         if self._since is None:
@@ -62,9 +66,12 @@ class DiskStall:
         return self._clock.monotonic() - self._since
 
     def send_when_durable(self, peer: str, message: RaftMessage) -> RaftMessage | None:
-        """Return the message if everything that it promises is durable. Otherwise return None, and send it later.
+        """Return ``message`` for immediate sending if the journal data that it depends on is durable.
 
-        The message gets `b`, the number of the batch that made it durable or of a later one.
+        Otherwise return None, and send the message to ``peer`` once that data is durable.
+
+        The message gets the field `b`, which is the number of the synced batch that made the data durable, or of a
+        later batch.
         """
         if not self._outbound and self._journal.begin_barrier():
             return self._add_batch_number(message)
@@ -72,10 +79,13 @@ class DiskStall:
         return None
 
     def hold_if_stalled(self, peer: str, message: RaftMessage) -> bool:
-        """Keep a peer's message for later if the node is stalled. Return False if it must be handled now."""
+        """Keep a peer's ``message`` for later if the node is stalled by its disk, and return True.
+
+        Return False if the node is not stalled, so that the message must be handled now.
+        """
         if not self.is_stalled:
             return False
-        self._bytes[peer] += MESSAGE_BYTES + sum(len(command) for command, _, _ in message.get("entries", ()))
+        self._bytes[peer] += MESSAGE_OVERHEAD_BYTES + sum(len(command) for command, _, _ in message.get("entries", ()))
         if self._bytes[peer] > HELD_BYTES_MAX:
             self._reset(peer)
         else:
@@ -89,10 +99,10 @@ class DiskStall:
         del self._bytes[peer]
 
     def end_if_durable(self) -> tuple[float, deque[tuple[str, RaftMessage]]] | None:
-        """End the stall if everything is durable now, and send the messages that waited.
+        """End the stall if the journal is durable now, and send the outgoing messages that waited.
 
-        Return how many seconds the stall took, and the incoming messages to handle. Return None if the disk is not
-        done.
+        Return how many seconds the stall took, and the incoming messages to handle. Return None if the disk is still
+        writing.
         """
         seconds = self.seconds or 0.0
         if not self._journal.begin_barrier():

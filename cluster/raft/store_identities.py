@@ -1,15 +1,16 @@
 """Tracks which store of each member counts, and how far each store was seen to sync.
 
-A vote or an acknowledgement is a promise kept on a disk. If the disk is wiped or restored to an older state, the
-promise is lost, and later messages from that node do not show it. Two values do:
+A vote or an acknowledgement is a promise that is kept on a disk. If the disk is wiped or restored to an older state,
+the promise is lost, and later messages from that node do not show the loss. Two values do show it:
 
-* **Incarnation**: a random value drawn when a store is created. The first one seen for a member counts, until the
-  replicated state names another. A member with any other store still receives entries, but its votes and
+* **Incarnation**: This random value is drawn when a store is created. The first incarnation seen for a member counts,
+  until the replicated state names another. A member with any other store still receives entries, but its votes and
   acknowledgements do not count.
-* **Sequence**: a store numbers the batches that sync a promise. Members share the highest number they know of each
-  other. If a store comes back with a smaller one, it has lost data, and every member can tell, including its own node.
+* **Sequence**: A store numbers the batches that sync a promise. Members share the highest number that they know of each
+  other. A store that comes back with a smaller number has lost data, and every member can tell, including the store's
+  own node.
 
-This module only records reports and answers questions; it never acts. journal.py stores the data across restarts,
+This module only records reports and answers questions, and never acts. journal.py stores the data across restarts,
 driver.py closes links and stops the node, and message_filter.py applies the answers.
 """
 
@@ -23,24 +24,30 @@ import msgspec
 
 from cluster.storage import layout
 
-DOCUMENT = layout.MEMBERS
-"""Where the journal stores this, beside term and vote."""
+PEER_STORES_DOCUMENT_KEY = layout.MEMBERS_KEY
+"""The journal stores the peers' accepted stores under this key, beside the term and the vote."""
 
 
 class KnownStore(NamedTuple):
-    """What is known about a member's store: its incarnation in hex, and the highest batch number seen from it."""
+    """Holds what is known about a member's store: its incarnation in hex, and the highest batch number seen from it."""
 
     incarnation: str
     sequence: int
 
 
 StoreReport = Mapping[str, tuple[str, int]]
-"""What one node knows about every member's store, including its own. Sent in hellos and appends."""
+"""Maps each member, including the reporting node, to the incarnation and the highest batch number known of its store.
+
+Nodes send this report in hellos and appends.
+"""
 
 
 @dataclass(slots=True)
 class LinkedStore:
-    """The store at the other end of a link. ``sequence`` is the highest number it has named over this link."""
+    """Describes the store at the other end of a link to a peer.
+
+    ``sequence`` is the highest batch number that the peer has named over this link.
+    """
 
     incarnation: str
     rejoining: bool
@@ -71,9 +78,12 @@ class PeerStores:
         return {me: own, **self._known}
 
     def merge_report(self, sender: str, report: StoreReport) -> bool:
-        """Merge another member's report. Return True if a store is newly accepted, which the caller must sync.
+        """Merge the ``report`` in which the member ``sender`` describes all members' stores.
 
-        A peer cannot confirm its own store here; `on_connected` decides whether the sender's store may count.
+        Return True if a store is newly accepted, in which case the caller must sync the journal.
+
+        A report cannot get the sender's own store accepted. `on_connected` decides whether the sender's store may
+        count.
         """
         pinned = False
         for peer, (incarnation, sequence) in report.items():
@@ -82,22 +92,26 @@ class PeerStores:
         return pinned
 
     def record_sequence(self, peer: str, incarnation: str, sequence: int) -> None:
-        """Record that a store has synced the batch with this number."""
+        """Record that the store ``incarnation`` of ``peer`` has synced the batch with the number ``sequence``."""
         known = self._known.get(peer)
         if known is not None and known.incarnation == incarnation and known.sequence < sequence:
             self._known[peer] = KnownStore(incarnation, sequence)
 
     def count_lost_batches(self, peer: str, incarnation: str, sequence: int) -> int:
-        """Return how many synced batches a peer's accepted store has lost, if it now reports `sequence`."""
+        """Return how many synced batches a peer's accepted store has lost, given that the store now reports
+        `sequence` as its last batch.
+        """
         known = self._known.get(peer)
         return max(0, known.sequence - sequence) if known is not None and known.incarnation == incarnation else 0
 
     # --- links --------------------------------------------------------------------------------------------------------
 
     def on_connected(self, peer: str, incarnation: str, sequence: int, *, rejoining: bool) -> bool:
-        """Record the store at the other end of a new link. Return True if it is newly accepted, which must be synced.
+        """Record the store at the other end of a new link.
 
-        A rejoining store is not accepted merely because it is the first one seen.
+        Return True if the store is newly accepted, in which case the caller must sync the journal.
+
+        The first store seen for a peer is accepted, unless it is a rejoining store.
         """
         self._linked[peer] = LinkedStore(incarnation, rejoining, sequence)
         pinned = not rejoining and self._accept_first_store(peer, incarnation)
@@ -120,10 +134,11 @@ class PeerStores:
         return known is not None and linked is not None and known.incarnation == linked.incarnation
 
     def accept(self, peer: str, incarnation: str) -> bool:
-        """Set the accepted store of a member, as the replicated state names it, and forget any other store of it.
+        """Set the accepted store of the member ``peer``, as the replicated state names it, and forget any other store
+        of that member.
 
-        Return True if that is a change, which the caller must sync: a node that lost it in a power cut would not count
-        a member that others do.
+        Return True if the accepted store has changed. The caller must then sync the journal, because a node that lost
+        the change in a power cut would not count a member that the other nodes count.
         """
         known = self._known.get(peer)
         if peer not in self._peers or (known is not None and known.incarnation == incarnation):
@@ -132,7 +147,9 @@ class PeerStores:
         return True
 
     def rejoining_stores(self) -> dict[str, str]:
-        """Return {peer: incarnation} for the connected stores that wait to replace another one."""
+        """Return, by peer, the incarnation of each connected store that waits to be accepted in place of a lost
+        store.
+        """
         links = self._linked.items()
         return {
             peer: linked.incarnation for peer, linked in links if linked.rejoining and not self.has_accepted_store(peer)

@@ -1,7 +1,7 @@
 """Transfers leadership to another member.
 
-Nothing is appended meanwhile. Entries in flight are committed first; then the successor, once it has stored the whole
-log, is asked once to campaign.
+Nothing is appended during a transfer. Entries in flight are committed first. Once the successor has stored the whole
+log, it is asked to campaign, a single time.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from cluster.raft.journal import Journal
-from cluster.raft.replica import Replica, Timing
+from cluster.raft.replica import RaftTiming, Replica
 from cluster.runtime.clock import Clock, wait_until_deadline
 
 
@@ -34,7 +34,7 @@ class LeadershipTransfer:
         successors: Callable[[], list[str]],
         request_tick: Callable[[], None],
         clock: Clock,
-        timing: Timing,
+        timing: RaftTiming,
     ) -> None:
         self._core, self._journal, self._successors, self._request_tick = core, journal, successors, request_tick
         self._clock, self._timing = clock, timing
@@ -42,13 +42,14 @@ class LeadershipTransfer:
 
     @property
     def is_running(self) -> bool:
-        """Whether a transfer runs, so that nothing may be appended."""
+        """Return whether a transfer of leadership is running, during which nothing may be appended."""
         return self._attempt is not None
 
     async def run(self, to: str | None) -> bool | None:
-        """Transfer leadership to `to`, or to the most up-to-date member.
+        """Transfer leadership to the member `to`, or to the most up-to-date member if `to` is None.
 
-        See `Raft.transfer_leadership` for the result.
+        Return True if this node no longer leads, False if the transfer has failed, and None if the successor was asked
+        to campaign and may still take over.
         """
         self.stop()
         over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -63,7 +64,7 @@ class LeadershipTransfer:
         return None if attempt.asked else False
 
     def start(self, to: str | None = None, over: asyncio.Future[None] | None = None) -> _TransferAttempt:
-        """Start a transfer at the next tick. The future `over` is resolved when the attempt ends."""
+        """Start a transfer of leadership at the next tick. The future `over` is resolved when the attempt ends."""
         self._attempt = _TransferAttempt(to, self._clock.monotonic() + self._timing.election_max, over)
         return self._attempt
 
@@ -81,11 +82,11 @@ class LeadershipTransfer:
         if self._clock.monotonic() >= attempt.until:
             self.stop()
             return
-        successor = attempt.to or self._best_successor()
+        successor = attempt.to or self._choose_best_successor()
         drained = self._core.raftCommitIndex == last
         if not attempt.asked and drained and successor and self._core.match_index(successor) == last:
             attempt.asked = True
             self._core.hand_over(successor)
 
-    def _best_successor(self) -> str | None:
+    def _choose_best_successor(self) -> str | None:
         return max(self._successors(), key=lambda peer: (self._core.match_index(peer), peer), default=None)

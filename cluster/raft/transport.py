@@ -41,10 +41,13 @@ from cluster.runtime.randomness import Entropy
 from cluster.security.tls import RAFT_ALPN_PROTOCOL, MemberTlsContext, PeerName, PeerNameError, extract_peer_name
 from swoosh.client.transport import build_dns_resolver
 
-IDLE_SECONDS = 2.0
-"""A link that has been silent for so long ends. Consensus says something on each link more than once a second."""
+LINK_IDLE_TIMEOUT_SECONDS = 2.0
+"""A link to a peer is closed after this many seconds of silence.
+
+Raft sends a message on each link more than once a second.
+"""
 IDLE_CHECK_SECONDS = 0.5
-CONNECT_SECONDS = 2.0
+CONNECT_TIMEOUT_SECONDS = 2.0
 REDIAL_SECONDS_MIN = 0.1
 REDIAL_SECONDS_MAX = 1.0
 SEND_BUFFER_BYTES_MAX = 8 << 20
@@ -57,23 +60,25 @@ _log = structlog.get_logger(__name__)
 
 
 class MessageReceiver(Protocol):
-    """Handles what the transport receives. Callbacks run on the event loop, one at a time; an exception ends the
-    process."""
+    """Handles the hellos and messages that the transport receives.
 
-    def local_hello(self) -> Hello:
+    The callbacks run on the event loop, one at a time. An exception in a callback ends the process.
+    """
+
+    def build_local_hello(self) -> Hello:
         """Return the first message that this node sends on a new link."""
 
     def on_hello(self, peer_id: str, hello: Hello) -> str | None:
-        """Return None to accept the peer, or the reason to refuse the link."""
+        """Check a peer's first message on a link. Return None to accept the peer, or the reason to refuse the link."""
 
     def on_connected(self, peer_id: str, hello: Hello) -> None:
-        """Handle a link that is now up in both directions. `hello` is what the peer sent on it.
+        """Handle a link that is now up in both directions. `hello` is the peer's first message on that link.
 
-        If the link replaces another, `on_disconnected` was called first.
+        If the link replaces an older link, `on_disconnected` was called first.
         """
 
     def on_disconnected(self, peer_id: str) -> None:
-        """Handle the end of a link, which delivers nothing more."""
+        """Handle the end of the link to a peer. That link delivers no more messages."""
 
     def on_message(self, peer_id: str, message: RaftMessage) -> None:
         """Handle one message that `wire.check_message` has accepted."""
@@ -83,14 +88,17 @@ class MessageReceiver(Protocol):
 
 
 class OutboundFilter(Protocol):
-    """Checks messages on their way out (message_filter.py)."""
+    """Checks Raft messages before they are sent (message_filter.py)."""
 
     def filter_outbound(self, peer_id: str, message: RaftMessage) -> RaftMessage | None:
         """Return the message to send, or None to drop it."""
 
 
 class LinkRefusal(StrEnum):
-    """Why a peer lost its link; the keys of `PeerTransport.refused`."""
+    """Lists the reasons for which this node closes a peer's link.
+
+    `PeerTransport.refused` counts the closed links by these reasons.
+    """
 
     CERTIFICATE = "certificate"
     HELLO = "hello"
@@ -101,7 +109,8 @@ class LinkRefusal(StrEnum):
 class PeerTransport(Transport):
     """Manages the links from one node to all its peers, and implements PySyncObj's `Transport` interface.
 
-    Set `receiver` and `guard`, serve `accept` under `tls.RAFT_PROTOCOL` on the peer port, then `start`.
+    To use the transport, set `receiver` and `guard`, serve `accept` under `RAFT_ALPN_PROTOCOL` on the peer port, and
+    then call `start`.
     """
 
     receiver: MessageReceiver
@@ -136,7 +145,9 @@ class PeerTransport(Transport):
     # --- start and stop -----------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Dial every peer with a smaller id, and from now on accept those with a greater one."""
+        """Connect to every peer whose id is smaller than this node's id, and from now on accept connections from
+        the peers with a greater id.
+        """
         self._running = True
         self._context.on_withdrawal.append(self._close_links)
         self._begin_dialling()
@@ -146,7 +157,9 @@ class PeerTransport(Transport):
             link.close("a certificate authority is no longer trusted")
 
     def set_peers(self, peer_ids: Sequence[str]) -> None:
-        """End all links, also those that are still greeting, and link to these nodes. The receiver is not told."""
+        """End all links, including those that are still in their handshake, and link to the nodes in ``peer_ids``
+        instead. `receiver` is not told that the old links have ended.
+        """
         self._peers, self._heard = tuple(peer_ids), dict.fromkeys(peer_ids, -math.inf)
         self._announced.clear()
         for link in list(self._open):
@@ -159,11 +172,11 @@ class PeerTransport(Transport):
         for peer in sorted(self._peers):
             if peer < self.me.node:
                 dial = asyncio.create_task(self._keep_dialling(peer), name=f"dial {peer}")
-                dial.add_done_callback(_fatal_if_failed)
+                dial.add_done_callback(_exit_if_dial_failed)
                 self._dials.append(dial)
 
     async def stop(self) -> None:
-        """End all links and return when they are closed. The receiver is not told."""
+        """End all links, and return when they are closed. `receiver` is not told that the links have ended."""
         self._running = False
         self._announced.clear()
         for dial in self._dials:
@@ -181,25 +194,25 @@ class PeerTransport(Transport):
 
     def send(self, node: Node, message: RaftMessage) -> bool:
         """Send a message of PySyncObj through the message filter. Return False if there is no link to the peer."""
-        if not self._is_up(node.id):
+        if not self._is_link_up(node.id):
             return False
         guarded = self.guard.filter_outbound(node.id, message)
         return guarded is None or self.send_raw(node.id, guarded)
 
     def send_raw(self, peer_id: str, message: RaftMessage) -> bool:
         """Send one message without the message filter. Return False if there is no link to the peer."""
-        return self._is_up(peer_id) and self._announced[peer_id].send(message)
+        return self._is_link_up(peer_id) and self._announced[peer_id].send(message)
 
     def reset(self, peer_id: str) -> None:
         """Close the link to a peer, if there is one. The event loop calls `on_disconnected` later."""
-        if self._is_up(peer_id):
+        if self._is_link_up(peer_id):
             self._announced[peer_id].close("reset by this node")
 
     def peers(self) -> dict[str, PeerLink]:
         """Return the state of the link to every peer of the configuration, connected or not."""
-        return {peer: PeerLink(self._is_up(peer), last_heard) for peer, last_heard in self._heard.items()}
+        return {peer: PeerLink(self._is_link_up(peer), last_heard) for peer, last_heard in self._heard.items()}
 
-    def _is_up(self, peer_id: str) -> bool:
+    def _is_link_up(self, peer_id: str) -> bool:
         link = self._announced.get(peer_id)
         return link is not None and not link.closed
 
@@ -217,29 +230,32 @@ class PeerTransport(Transport):
                 _log.info("peer cannot be reached", peer=peer, reason=problem)
             last_problem = problem
             failures = 0 if link.stage is LinkStage.UP else failures + 1
-            await self.clock.sleep(self._redial_delay(failures))
+            await self.clock.sleep(self._compute_redial_delay_seconds(failures))
 
-    def _redial_delay(self, failures: int) -> float:
+    def _compute_redial_delay_seconds(self, failures: int) -> float:
         """Return a random delay before the next attempt to connect, so that restarted nodes do not all dial at once.
 
-        Its upper bound doubles with each failure.
+        The delay's upper bound doubles with each of the ``failures``.
         """
         ceiling = min(REDIAL_SECONDS_MAX, REDIAL_SECONDS_MIN * (2 << min(failures, 10)))
         return REDIAL_SECONDS_MIN + (ceiling - REDIAL_SECONDS_MIN) * self._entropy.random()
 
     async def _connect(self, peer: str, link: "PeerConnection") -> str | None:
-        """Complete TCP and TLS for `link`. Return None on success, else what went wrong."""
+        """Open the TCP and TLS connection to ``peer`` for `link`.
+
+        Return None on success, and otherwise a description of the error.
+        """
         if peer not in self._addresses:
             return "its address is not known; add it to [members] in swoosh.toml"
         host, port = self._addresses[peer]
         attempt = asyncio.create_task(self._dial(peer, host, port, link))
         try:  # a host that is gone never answers, and the kernel would wait for minutes
-            await wait_until_deadline(self.clock, self.clock.monotonic() + CONNECT_SECONDS, attempt)
+            await wait_until_deadline(self.clock, self.clock.monotonic() + CONNECT_TIMEOUT_SECONDS, attempt)
         finally:
             attempt.cancel()
             await asyncio.wait([attempt])
         if attempt.cancelled():
-            return f"{host}:{port} did not answer within {CONNECT_SECONDS} s"
+            return f"{host}:{port} did not answer within {CONNECT_TIMEOUT_SECONDS} s"
         try:
             attempt.result()
         except ssl.SSLCertVerificationError as error:
@@ -295,7 +311,10 @@ class PeerTransport(Transport):
         return self.call_receiver(self.receiver.on_hello, link.peer, hello)
 
     def on_link_up(self, link: "PeerConnection") -> None:
-        """Announce a link whose two hellos are accepted to the receiver, and close an older link to the same peer."""
+        """Tell `receiver` that ``link`` is up, because both sides have accepted each other's hello.
+
+        Close any older link to the same peer first.
+        """
         older = self._announced.get(link.peer)
         if older is not None:
             older.close("replaced by a newer link")
@@ -325,7 +344,10 @@ class PeerTransport(Transport):
             self.call_receiver(self.receiver.on_disconnected, link.peer)
 
     def call_receiver(self, callback: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
-        """Call a method of the receiver. An exception in it ends the process."""
+        """Call ``callback``, which is a method of the transport's `receiver`.
+
+        An exception in the callback ends the process.
+        """
         try:
             return callback(*args, **kwargs)
         except Exception as error:
@@ -333,12 +355,12 @@ class PeerTransport(Transport):
 
     @property
     def running(self) -> bool:
-        """Whether the transport runs: after `start` and before `stop`."""
+        """Return whether the transport has been started and not stopped since."""
         return self._running
 
 
 class LinkStage(Enum):
-    """The stage of a link's handshake, which determines what its next frame must be."""
+    """Names the stage of a link's handshake, which determines what the link's next frame must be."""
 
     HELLO = auto()
     WELCOME = auto()
@@ -346,9 +368,11 @@ class LinkStage(Enum):
 
 
 class PeerConnection(asyncio.Protocol):
-    """One connection to a peer. It splits frames, exchanges hellos, and closes itself if nothing arrives.
+    """Handles one Raft connection to a peer.
 
-    Once it is `closed`, it neither delivers nor sends.
+    It splits frames, exchanges hellos, and closes itself if nothing arrives for too long.
+
+    Once the connection is `closed`, it neither delivers nor sends messages.
     """
 
     def __init__(self, owner: PeerTransport, dialled: str | None) -> None:
@@ -376,9 +400,9 @@ class PeerConnection(asyncio.Protocol):
             return self.close(str(error), LinkRefusal.CERTIFICATE)
         if not self._owner.running:
             return self.close("this node takes no links yet, or no more")
-        self._transport.write(wire.encode_hello(self._owner.call_receiver(self._owner.receiver.local_hello)))
+        self._transport.write(wire.encode_hello(self._owner.call_receiver(self._owner.receiver.build_local_hello)))
         self._heard_at = self._owner.clock.monotonic()
-        self._timer = self._owner.clock.call_later(IDLE_SECONDS, self._on_timer)
+        self._timer = self._owner.clock.call_later(LINK_IDLE_TIMEOUT_SECONDS, self._on_timer)
 
     def data_received(self, data: bytes) -> None:
         if self.closed:
@@ -409,7 +433,7 @@ class PeerConnection(asyncio.Protocol):
         if self.stage is LinkStage.HELLO:
             self._handle_hello(wire.decode_hello(document))
             return False
-        message = wire.decode(document)
+        message = wire.decode_message_frame(document)
         if self.stage is LinkStage.WELCOME or message["type"] == "welcome":
             self._handle_welcome(message)
             return False
@@ -448,7 +472,7 @@ class PeerConnection(asyncio.Protocol):
         if backlog > SEND_BUFFER_BYTES_MAX:
             self.close(f"{backlog} bytes wait to be sent", LinkRefusal.BACKLOG)
             return False
-        self._transport.write(wire.encode(message))
+        self._transport.write(wire.encode_message_frame(message))
         return True
 
     def close(self, reason: str, refusal: LinkRefusal | None = None) -> None:
@@ -467,20 +491,29 @@ class PeerConnection(asyncio.Protocol):
 
     def _on_timer(self) -> None:
         silence = self._owner.clock.monotonic() - self._heard_at
-        if silence >= IDLE_SECONDS:
+        if silence >= LINK_IDLE_TIMEOUT_SECONDS:
             return self.close(f"nothing heard for {silence:.1f} s")
-        self._timer = self._owner.clock.call_later(max(IDLE_SECONDS - silence, IDLE_CHECK_SECONDS), self._on_timer)
+        self._timer = self._owner.clock.call_later(
+            max(LINK_IDLE_TIMEOUT_SECONDS - silence, IDLE_CHECK_SECONDS), self._on_timer
+        )
 
 
 async def _resolve_host(host: str) -> list[str]:
-    """Resolve a host name without the loop's thread pool, where disk work would wait for a silent name server."""
+    """Return the IP addresses of ``host``.
+
+    The lookup avoids the event loop's thread pool, because disk work in that pool would otherwise wait for an
+    unresponsive name server.
+    """
     try:
         return [str(ip_address(host))]
     except ValueError:
         return [result["host"] for result in await build_dns_resolver().resolve(host, family=socket.AF_UNSPEC)]
 
 
-def _fatal_if_failed(dial: asyncio.Task[None]) -> None:
-    """End the process if a dialling task failed: its peer would stay disconnected for ever, without an error."""
+def _exit_if_dial_failed(dial: asyncio.Task[None]) -> None:
+    """End the process if the task ``dial``, which connects to a peer, has failed.
+
+    The peer would otherwise stay disconnected for ever, without an error.
+    """
     if not dial.cancelled() and (error := dial.exception()) is not None:
         exits.exit_on_unhandled_error("unexpected exception in connecting to a peer", error, task=dial.get_name())

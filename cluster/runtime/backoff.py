@@ -17,5 +17,5 @@ class Backoff:
         return pause
 
     def reset(self) -> None:
-        """Start again with the shortest pause."""
+        """Make the next pause the shortest again. Call this after a successful attempt."""
         self._next = self._first

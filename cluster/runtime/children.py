@@ -1,9 +1,11 @@
-"""Starts child processes. No other module of the product does that.
+"""Starts child processes. No other module of the product starts a process.
 
 A ``ChildProcess`` describes the process to start. By default the child gets no input, its output is discarded, and it
-runs in a session of its own. So it cannot ask questions on the terminal, and Ctrl-C there does not reach it.
-``build_python_command`` builds the command line for one of our own modules. watchdog.py ends a child whose parent has
-died.
+runs in a session of its own. So the child cannot ask questions on the terminal, and Ctrl-C in the terminal does not
+reach it.
+
+``build_python_command`` builds the command line for one of SWOOSH's own modules. watchdog.py ends a child whose parent
+has died.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from pathlib import Path
 from typing import IO, Any
 
 PACKAGE_ROOT = Path(__file__).parents[2]
-"""This folder contains the packages ``cluster`` and ``swoosh`` of this process."""
+"""This folder contains the packages ``cluster`` and ``swoosh`` that the current process has loaded."""
 _LAUNCHER_SCRIPT = Path(__file__).with_name("launcher.py")
 
 BlockingProcess = subprocess.Popen[bytes]
@@ -30,7 +32,7 @@ CompletedProcess = subprocess.CompletedProcess[bytes]
 
 
 def build_python_command(module: str, *arguments: str | Path, packages: Path = PACKAGE_ROOT) -> tuple[str, ...]:
-    """Return the command that runs one of our modules as a program, with the same code as this process.
+    """Return the command that runs the SWOOSH module ``module`` as a program, with the same code as this process.
 
     The command works in any folder. ``packages`` may name the folder of another version of SWOOSH to run instead.
     """
@@ -43,7 +45,7 @@ def build_swoosh_command(*arguments: str | Path, packages: Path = PACKAGE_ROOT) 
 
 
 class StdioTarget(Enum):
-    """Says where a standard stream of a child leads, if not to an open file."""
+    """Says where a standard stream of a child process leads, unless it leads to an open file."""
 
     NULL = subprocess.DEVNULL
     PIPE = subprocess.PIPE
@@ -61,9 +63,11 @@ class ProcessGroup(Enum):
 
 
 class StopMethod(Enum):
-    """Says what happens to a child that still runs when its caller has failed, was cancelled, or no longer needs it.
+    """Says how a child process is stopped if it still runs when its caller has failed, was cancelled, or no longer
+    needs it.
 
-    The methods for a group also reach what the child has started, unless its process group is inherited.
+    ``KILL_GROUP`` and ``TERMINATE_GROUP`` also reach the processes that the child has started, unless the child has
+    inherited its process group.
     """
 
     KILL = auto()
@@ -75,14 +79,13 @@ class StopMethod(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ChildProcess:
-    """Describes a process, and starts it. Each method raises OSError if the process cannot be started.
+    """Describes a child process, and starts it. Each method raises OSError if the process cannot be started.
 
-    Attributes:
-        words: the program and its arguments. No shell reads them.
-        folder: the child's working directory. By default it is that of this process.
-        environment: all of the child's variables. By default they are those of this process.
-        pass_fds: further file descriptors that the child inherits.
-        before_exec: a function that runs in the new process, before the program does.
+    - ``words``: Holds the program and its arguments. No shell reads them.
+    - ``folder``: Names the child's working directory. By default, the child uses that of this process.
+    - ``environment``: Holds all of the child's environment variables. By default, the child gets those of this process.
+    - ``pass_fds``: Lists further file descriptors that the child inherits.
+    - ``before_exec``: Runs in the new process, before the program does.
     """
 
     words: Sequence[str | Path]
@@ -114,7 +117,10 @@ class ChildProcess:
             await process.wait()
 
     async def start(self) -> Process:
-        """Start the process. Use this only if the caller stops it in a way that ``run_during_block`` does not offer."""
+        """Start the process and return it.
+
+        Use this only if the caller stops the process in a way that ``run_during_block`` does not offer.
+        """
         return await asyncio.create_subprocess_exec(*self.words, **self._build_popen_options())
 
     def run_blocking(self, send: bytes | None = None, *, seconds: float | None = None) -> CompletedProcess:

@@ -30,7 +30,7 @@ class TimerHandle(Protocol):
     """Represents a pending timer that can be cancelled."""
 
     def cancel(self) -> None:
-        """Cancel the timer. This is harmless if it has already run."""
+        """Cancel the timer. This is harmless if the timer has already run."""
         ...
 
 
@@ -53,11 +53,14 @@ class Clock(Protocol):
         ...
 
     async def sleep(self, seconds: float) -> None:
-        """Return after `seconds`; zero lets every other ready task run once."""
+        """Return after `seconds`. With zero seconds, every other ready task runs once before the return."""
         ...
 
     def call_later(self, seconds: float, callback: Callable[[], None]) -> TimerHandle:
-        """Run `callback` on the event loop after `seconds`; zero means as soon as the running callback is done."""
+        """Run `callback` on the event loop after `seconds`.
+
+        With zero seconds, it runs as soon as the current callback is done.
+        """
         ...
 
 
@@ -97,8 +100,8 @@ class ShiftedClock(SystemClock):
 class ManualClock:
     """Provides a clock that stands still until a test moves it.
 
-    `advance` runs the timers that fall due in the order of their deadlines. Each timer sees the time that it was set
-    for.
+    `advance` runs the timers that fall due, in the order of their deadlines. While a timer runs, the clock shows that
+    timer's deadline.
     """
 
     def __init__(self, wall_us: int = 1_760_000_000_000_000) -> None:

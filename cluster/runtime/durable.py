@@ -16,12 +16,13 @@ DRAFT_SUFFIX = ".draft"
 
 @contextmanager
 def replace_file_atomically(path: Path, *, writer: str = "") -> Iterator[Path]:
-    """Yield a temporary path to write to, which atomically and durably replaces `path` after the block.
+    """Yield a temporary path to write to.
 
-    Remove it after an error.
+    After the ``with`` block, that file atomically and durably replaces `path`. If the block fails, the temporary file
+    is removed.
 
-    After a crash, either the old or the new file is there, never a partial one. If several writers may write the file
-    at once, each needs its own name as ``writer``. Failures raise OSError.
+    After a crash, `path` is either the old or the new file, and never a partial file. If several writers may write the
+    file at once, each must pass its own name as ``writer``. Failures raise OSError.
     """
     draft = path.with_name(f"{path.name}{writer and '.'}{writer}{DRAFT_SUFFIX}")
     try:
@@ -34,7 +35,10 @@ def replace_file_atomically(path: Path, *, writer: str = "") -> Iterator[Path]:
 
 
 def sync_directory(path: Path) -> None:
-    """Make the entries of a directory durable. Only then does a new file survive a crash. Failures raise OSError."""
+    """Make the entries of a directory durable, which a new file in that directory needs to survive a crash.
+
+    Failures raise OSError.
+    """
     try:
         sync_path(path, system.sync_to_disk)
     except OSError as error:

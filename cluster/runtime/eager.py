@@ -1,7 +1,7 @@
 """Runs a coroutine without a task, for work that must not wait for the next iteration of the event loop.
 
-The HTTP fast path uses it. A request then starts within the time slice that admitted it, and its answer leaves as soon
-as its log entry is applied, before the leader stores the new state and makes the next entry.
+The HTTP fast path uses this module. A request then starts within the time slice that admitted it, and its response is
+sent as soon as its log entry is applied, before the leader stores the new state and makes the next entry.
 """
 
 from __future__ import annotations
@@ -15,15 +15,18 @@ T = TypeVar("T")
 
 
 class EagerFuture(asyncio.Future[T]):
-    """Extends a future so that it can resume a coroutine of `run_eagerly` at once.
+    """Extends a future so that it can immediately resume a coroutine that was started with `run_eagerly`.
 
-    For a task, it is an ordinary future.
+    For an ordinary task that awaits it, it behaves like any other future.
     """
 
     resume: Callable[[object], None] | None = None
 
     def set_result_and_resume(self, result: T) -> None:
-        """Set the result, and resume a waiting coroutine of `run_eagerly` inside this call."""
+        """Set the future's result.
+
+        If a coroutine that was started with `run_eagerly` awaits the future, resume that coroutine inside this call.
+        """
         if self.resume is not None:
             self.remove_done_callback(self.resume)
         self.set_result(result)

@@ -31,7 +31,7 @@ RUNBOOK_LINK = "docs/troubleshooting.md#a-node-does-not-start"
 
 
 class ExitCode(IntEnum):
-    """Says why the process ended. The codes 64 to 78 follow sysexits(3) where it has a matching one."""
+    """Says why the process ended. The codes 64 to 78 follow sysexits(3) where that defines a matching code."""
 
     UNAVAILABLE = 69
     """An address, a port or the store is not free yet (EX_UNAVAILABLE). Try again: after a boot, a machine may get its
@@ -55,13 +55,16 @@ class ExitCode(IntEnum):
 StopHandler = Callable[[ExitCode, str, dict[str, object]], None]
 RestartHandler = Callable[[str, dict[str, object]], None]
 Redactor = Callable[[Any], tuple[Any, tuple[str, ...]]]
-"""Returns a JSON value without the content that the policy forbids, and the places where that was, as
+"""Returns a JSON value without the secrets that the policy forbids, and the paths at which secrets were removed, as
 `Scanner.redact` does.
 """
 
 
 class FatalExit(BaseException):
-    """`exit_fatally` raises this inside `raise_instead_of_exiting`, where the process serves nothing yet."""
+    """`exit_fatally` raises this exception instead of ending the process, inside a `raise_instead_of_exiting` block.
+
+    Such a block runs only while the process serves nothing yet.
+    """
 
     def __init__(self, code: ExitCode, reason: str, facts: dict[str, object]) -> None:
         super().__init__(code, reason, facts)
@@ -109,7 +112,8 @@ _armed_failpoints: dict[str, tuple[int, Callable[[], None]]] = {}
 def exit_fatally(code: ExitCode, reason: str, **facts: object) -> NoReturn:
     """End the process with `code`, and log the reason and the facts. This never returns and runs no cleanup.
 
-    The stop must not be caught on its way out, so a function given to `set_stop_handler` must raise a BaseException.
+    A handler given to `set_stop_handler` must raise a BaseException, so that ordinary exception handlers cannot catch
+    the stop.
     """
     _stop(code, reason, facts)
     raise SystemExit(code)
@@ -118,8 +122,8 @@ def exit_fatally(code: ExitCode, reason: str, **facts: object) -> NoReturn:
 def exit_on_unhandled_error(reason: str, error: BaseException, **facts: object) -> NoReturn:
     """End the process because of an exception that no code handled.
 
-    Exit with DAMAGED for a damaged store, with MEMORY for a lack of memory, and with BUG for anything else. The last
-    two also log the traceback.
+    Exit with DAMAGED for a damaged store, with MEMORY for a lack of memory, and with BUG for anything else. For MEMORY
+    and BUG, also log the traceback.
     """
     if isinstance(error, CorruptDataError):
         exit_fatally(ExitCode.DAMAGED, str(error), **facts)
@@ -128,39 +132,48 @@ def exit_on_unhandled_error(reason: str, error: BaseException, **facts: object) 
 
 
 def set_stop_handler(stop: StopHandler | None) -> None:
-    """Replace the function with which `exit_fatally` stops, or restore it with None.
+    """Replace the function with which `exit_fatally` ends the process, or restore the default with None.
 
-    Tests and the simulator raise a BaseException of their own.
+    Tests and the simulator pass a function that raises a BaseException instead.
     """
     global _stop  # noqa: PLW0603
     _stop = _end_process if stop is None else stop
 
 
 def set_last_line_redactor(redact: Redactor) -> None:
-    """Set the function that redacts the last log line, which may contain a stack trace with secrets."""
+    """Set the function that redacts the log line which is written before a fatal exit or a restart.
+
+    That line may contain a stack trace with secrets.
+    """
     global _redact  # noqa: PLW0603
     _redact = redact
 
 
 def set_last_line_writer(write: Callable[[str], None]) -> None:
-    """Set the function that writes the last log line, after all earlier ones. It must not wait for long."""
+    """Set the function that writes the log line before a fatal exit or a restart.
+
+    The function must write that line after all earlier log lines, and must not wait for long.
+    """
     global _write  # noqa: PLW0603
     _write = write
 
 
 def restart_process(reason: str, **facts: object) -> NoReturn:
-    """Replace the process by a new one with the same command, and log why. This never returns and runs no cleanup.
+    """Replace the process by a new process with the same command, and log the ``reason``.
 
-    A function given to `set_restart_handler` must raise a BaseException, as with `exit_fatally`.
+    This never returns and runs no cleanup.
+
+    A handler given to `set_restart_handler` must raise a BaseException, so that ordinary exception handlers cannot
+    catch the restart.
     """
     _restart(reason, facts)
     raise SystemExit(0)
 
 
 def set_restart_handler(replace: RestartHandler | None) -> None:
-    """Replace the function with which `restart_process` restarts, or restore it with None.
+    """Replace the function with which `restart_process` restarts the process, or restore the default with None.
 
-    Tests and the simulator raise a BaseException of their own.
+    Tests and the simulator pass a function that raises a BaseException instead.
     """
     global _restart  # noqa: PLW0603
     _restart = _replace_process if replace is None else replace
@@ -168,7 +181,10 @@ def set_restart_handler(replace: RestartHandler | None) -> None:
 
 @contextmanager
 def raise_instead_of_exiting() -> Iterator[None]:
-    """Make `exit_fatally` raise FatalExit during the block, in which a store is only examined and nothing is served."""
+    """Make `exit_fatally` raise FatalExit instead of ending the process, during the ``with`` block.
+
+    Use this only where a store is merely examined and nothing is served.
+    """
 
     def stop(code: ExitCode, reason: str, facts: dict[str, object]) -> None:
         raise FatalExit(code, reason, facts)
@@ -182,7 +198,10 @@ def raise_instead_of_exiting() -> Iterator[None]:
 
 
 def failpoint(name: str) -> None:
-    """Run the action armed for `name`, if this is the visit it was armed for."""
+    """Mark a place in the code at which a test can make the node fail.
+
+    If `arm_failpoint` has set an action for this visit of the failpoint `name`, run that action.
+    """
     armed = _armed_failpoints.get(name)
     if armed is None:
         return

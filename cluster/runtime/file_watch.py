@@ -1,10 +1,10 @@
 """Reloads files that change while a node runs.
 
-Several files may be written one after another, so a reload that fails is tried again. Meanwhile the node keeps the
-content that it loaded last.
+Several related files may be written one after another, so a reload that fails is tried again. Until a reload succeeds,
+the node keeps the content that it loaded last.
 
-A node reads its files before it opens its store, and watches them only afterwards. They may change meanwhile, so the
-first poll always reloads them.
+A node reads its files before it opens its store, and watches them only afterwards. The files may change in between, so
+the first poll always reloads them.
 """
 
 from __future__ import annotations
@@ -24,11 +24,9 @@ _log = structlog.get_logger(__name__)
 class FileWatch:
     """Polls some files, and reloads them when they change.
 
-    Args:
-        files: Returns the paths. A file may be missing.
-        take_up: Reloads the files, and does nothing if their content is unchanged. It raises an exception whose text
-            says what is wrong with them.
-        what: Gives a short name for the files in the log, which reports each error once.
+    ``files`` returns the paths, of which some may be missing. ``take_up`` reloads the files, and does nothing if their
+    content is unchanged. If the files are invalid, it raises an exception whose text says what is wrong. ``what`` gives
+    the files a short name for the log, which reports each error once.
     """
 
     def __init__(
@@ -40,7 +38,7 @@ class FileWatch:
 
     @property
     def reload_problem(self) -> str | None:
-        """Return why the changed files cannot be loaded, or None once they are corrected or restored."""
+        """Return why the changed files cannot be loaded, or None if the last reload has succeeded."""
         if not self._reason:
             return None
         return f"its {self._what} is not taken, and must be corrected before the next start: {self._reason}"
@@ -52,7 +50,7 @@ class FileWatch:
             self.reload_if_changed()
 
     def reload_if_changed(self) -> None:
-        """Reload the files if one may have changed."""
+        """Reload the watched files if any of them may have changed."""
         try:
             stamps = self._stat_files()
             if stamps != self._seen:

@@ -1,8 +1,10 @@
-"""Runs a module as a program: ``python -P launcher.py PACKAGES MODULE ARGUMENTS``. ``build_python_command`` makes that
-line.
+"""Runs a module as a program: ``python -P launcher.py PACKAGES MODULE ARGUMENTS``.
 
-It does what ``python -m MODULE`` does, but looks for modules in the folder PACKAGES first, and never in the working
-directory. That is often a user's repository, whose own ``cluster.py`` or ``yaml.py`` must not run in place of ours.
+``build_python_command`` builds that command line.
+
+The launcher does what ``python -m MODULE`` does, but looks for modules in the folder PACKAGES first, and never in the
+working directory. The working directory is often a user's repository, whose own ``cluster.py`` or ``yaml.py`` must not
+run in place of SWOOSH's modules.
 
 This file imports nothing of SWOOSH, because PACKAGES decides which version is loaded.
 """

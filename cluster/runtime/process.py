@@ -25,9 +25,9 @@ _REST_TIMES, _REST_SECONDS_MAX = 4, 1.0
 _FULL_THROTTLING_SECONDS = 20.0
 _GC_THRESHOLDS = (50_000, 20, 50)
 _NICENESS_INCREMENT = 10
-"""With this increase of niceness, a thread gets about a tenth of a busy core.
+"""A background thread's niceness is raised by this much, which leaves it about a tenth of a busy core.
 
-With the lowest priority it would get a hundredth, and its work could pile up.
+With the lowest priority the thread would get only a hundredth, and its work could pile up.
 """
 
 
@@ -38,10 +38,10 @@ def disable_core_dumps() -> None:
 
 
 def raise_open_file_limit(least: int) -> bool:
-    """Raise the soft limit of open files as far as possible. Return False if the hard limit is below `least`.
+    """Raise the soft limit of open files as far as possible. Return whether the resulting limit is at least `least`.
 
-    Shells and containers often allow only 1,024. Connections alone can use those up, and then the store cannot open its
-    next file.
+    Shells and containers often allow only 1,024 open files. Connections alone can use those up, and then the store
+    cannot open its next file.
     """
     return system.raise_file_limit(_OPEN_FILES_MAX) >= least
 
@@ -53,13 +53,18 @@ def lower_thread_priority(name: str) -> None:
 
 @contextmanager
 def throttle_cpu_usage() -> Iterator[None]:
-    """Limit the process to a fifth of a core: a timer interrupts it, and it sleeps four times as long as it worked.
+    """Limit the process to a fifth of a core during the ``with`` block.
 
-    A low priority is not enough: a process that has just woken may have to wait until the running one has used up its
-    time slice, whatever its priority. A node wakes several times for each change, and its callers would feel that.
-    Where other programs keep the processors busy, the work takes longer, and so do the rests, up to a second each.
-    That ends after twenty seconds: from then on, the wait for a processor counts as rest. Otherwise the check of a
-    snapshot would fall behind a moderate load, and the log that waits for it would grow without a bound.
+    A timer interrupts the process, which then sleeps four times as long as it has worked.
+
+    This protects a node on the same machine better than a low priority alone. A process that has just woken may have to
+    wait until the running process has used up its time slice, whatever their priorities. A node wakes several times for
+    each change, so its callers would notice those waits.
+
+    Where other programs keep the processors busy, the work takes longer, and so do the sleeps, up to a second each.
+    After twenty seconds, the time spent waiting for a processor counts as sleep instead. Otherwise the check of a
+    snapshot would fall behind under a moderate load, and the Raft log, which cannot be compacted before that check
+    ends, would grow without a bound.
     """
     clock = SystemClock()
     began, is_resting = clock.monotonic(), False
@@ -88,10 +93,10 @@ def throttle_cpu_usage() -> Iterator[None]:
 
 
 def tune_for_low_latency() -> None:
-    """Tune the interpreter for one busy event loop beside a writing thread. Call it when all modules are loaded.
+    """Tune the interpreter for one busy event loop beside a writing thread. Call this once all modules are loaded.
 
-    By default, a thread that has finished a write waits up to 5 ms for the loop, and the garbage collector scans all
-    loaded modules again and again.
+    Without the tuning, a thread that has finished a write waits up to 5 ms for the event loop's thread, and the garbage
+    collector scans all loaded modules again and again.
     """
     sys.setswitchinterval(_THREAD_SWITCH_INTERVAL_SECONDS)
     gc.collect()
@@ -100,7 +105,7 @@ def tune_for_low_latency() -> None:
 
 
 def catch_stop_signals() -> Awaitable[object]:
-    """Catch SIGTERM and SIGINT from now on. Return an awaitable that waits for the first one.
+    """Catch SIGTERM and SIGINT from now on. Return an awaitable that completes when the first of these signals arrives.
 
     Call this before the program reports that it is ready, since a script may then send a signal at once.
     """

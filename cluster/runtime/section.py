@@ -24,7 +24,10 @@ class ConfigSection(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Declares a table of the configuration file. The docstring of each field describes that key in the manual."""
 
     def faults(self) -> Iterator[str]:
-        """Yield the errors that go beyond the type and bounds of a single value. Each message names the key."""
+        """Yield the table's errors that go beyond the type and bounds of a single value.
+
+        Each message names the configuration key.
+        """
         yield from ()
 
 
@@ -32,11 +35,11 @@ SectionT = TypeVar("SectionT", bound=ConfigSection)
 
 
 def resolve_file_references(section: SectionT, key: str, folder: Path, secret: Callable[[str, str], str]) -> SectionT:
-    """Return a copy of the table ``key`` in which file names are replaced by full paths or decrypted content.
+    """Return a copy of the configuration table ``section`` in which file names are replaced by full paths, or by the
+    decrypted content for sealed files.
 
-    Names are relative to ``folder``.
-
-    ``secret`` decrypts a sealed file, and gets the key and the file's name.
+    ``key`` is the table's name, and file names are relative to ``folder``. ``secret`` decrypts a sealed file, given the
+    configuration key and the file's name.
     """
 
     def value_of(value: Any, key: str, metas: tuple[Meta, ...] = ()) -> Any:

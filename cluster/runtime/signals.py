@@ -16,7 +16,10 @@ import signal
 
 
 def _exit_immediately(_number: int, _frame: object) -> None:
-    """Exit at once. That is safe because nothing is served yet, and the store survives a crash."""
+    """Handle SIGTERM during the start by exiting at once.
+
+    That is safe because nothing is served yet, and the store survives a crash.
+    """
     os._exit(128 + signal.SIGTERM)
 
 
@@ -25,7 +28,7 @@ def _do_nothing(_number: int, _frame: object) -> None:
 
 
 def _has_terminal() -> bool:
-    """Return whether a terminal controls this process. A closed terminal no longer does."""
+    """Return whether this process has a controlling terminal. Return False if that terminal has been closed."""
     try:
         os.close(os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY))
     except OSError:

@@ -41,7 +41,7 @@ _UNSUPPORTED_ERRNOS = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
 def read_uptime_ns() -> int:
     """Read a clock that never jumps, and keeps counting while the machine sleeps.
 
-    On macOS, CLOCK_MONOTONIC is such a clock.
+    The clock is CLOCK_BOOTTIME on Linux, and CLOCK_MONOTONIC on macOS.
     """
     return time.clock_gettime_ns(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
@@ -68,14 +68,16 @@ def _list_cgroup_free_bytes() -> Iterator[int]:
 
 
 class ProcessMemoryUsage(NamedTuple):
-    """Holds the bytes of memory that some processes use ``now``, and the sum of their individual peaks."""
+    """Holds the bytes of memory that a set of processes uses ``now``, and the sum of their individual peaks."""
 
     now: int = 0
     peak: int = 0
 
 
 def measure_process_tree_memory(leaders: Collection[int]) -> dict[int, ProcessMemoryUsage]:
-    """Measure the memory of each session leader, including its session and all descendants. macOS reports no peaks."""
+    """Measure, for each process id in ``leaders``, the memory of that session leader together with its session and
+    all descendants. macOS reports no peaks.
+    """
     below: dict[int, set[int]] = {}
     for pid, parent, session in _list_process_parents() if leaders else ():
         below.setdefault(session if session in leaders else parent, set()).add(pid)
@@ -124,18 +126,18 @@ def sync_to_disk(descriptor: int) -> None:
 
 
 def flush_drive_cache(path: Path) -> None:
-    """Complete the fsync that a library has done on the disk of ``path``. Failures raise OSError.
+    """Flush the cache of the drive that holds ``path``, after a library has called fsync there. Failures raise OSError.
 
-    On macOS, fsync leaves the data in the drive's cache. On Linux there is nothing left to do.
+    On macOS, fsync leaves the data in the drive's cache. On Linux, this function does nothing.
     """
     if hasattr(fcntl, "F_FULLFSYNC"):
         can_sync_durably(path)
 
 
 def can_sync_durably(path: Path) -> bool:
-    """Return whether ``sync_to_disk`` reaches stable storage at ``path``.
+    """Return whether ``sync_to_disk`` reaches stable storage at ``path``. Failures raise OSError.
 
-    On macOS, network volumes may not. Failures raise OSError.
+    On macOS, the result may be False for a network volume.
     """
     descriptor = os.open(path, os.O_RDONLY)
     try:
@@ -145,7 +147,10 @@ def can_sync_durably(path: Path) -> bool:
 
 
 def _try_full_fsync(descriptor: int) -> bool:
-    """Sync a file, and empty the drive's cache. Return False if the file system cannot do that."""
+    """Sync a file, and empty the drive's cache.
+
+    Return True on success, and False if the file system does not support such a full sync.
+    """
     try:
         fcntl.fcntl(descriptor, vars(fcntl)["F_FULLFSYNC"])
     except OSError as error:
@@ -163,14 +168,18 @@ def begin_write_back(file: IO[str]) -> None:
 
 
 def copy_file(origin: Path, target: Path) -> None:
-    """Copy the content of a file to a new one. They share their blocks if the file system can do that."""
+    """Copy the content of the file ``origin`` to the new file ``target``.
+
+    The two files share their blocks if the file system supports that.
+    """
     if not _try_clone_file(origin, target):
         shutil.copyfile(origin, target)
 
 
 def get_copy_tree_command() -> tuple[str, ...]:
-    """Return the start of the command that copies a folder with its links, modes and times, and shares blocks if it
-    can.
+    """Return the start of the command that copies a folder with its links, modes and times.
+
+    The copy shares blocks with the original if the file system supports that.
     """
     return ("cp", "-a", "--reflink=auto") if IS_LINUX else ("cp", "-pRPc")
 
@@ -190,7 +199,7 @@ def _try_clone_file(origin: Path, target: Path) -> bool:
 def punch_hole(descriptor: int, start: int, end: int) -> bool:
     """Free the disk space between two offsets of a file, which must be multiples of ``mmap.ALLOCATIONGRANULARITY``.
 
-    Return False on macOS, and on a file system without holes.
+    Return True if the space was freed. Return False on macOS, and on a file system without holes.
     """
     if hasattr(mmap, "MADV_REMOVE"):
         with suppress(OSError, ValueError), mmap.mmap(descriptor, end - start, offset=start) as part:
@@ -200,9 +209,10 @@ def punch_hole(descriptor: int, start: int, end: int) -> bool:
 
 
 def raise_file_limit(wanted: int) -> int:
-    """Raise the limit of open files towards ``wanted``, and return the limit that then holds, up to ``wanted``.
+    """Raise the limit of open files towards ``wanted``. Return the resulting limit, capped at ``wanted``.
 
-    macOS calls its hard limit infinite, and yet refuses a limit above ``kern.maxfilesperproc``.
+    Lower limits are tried after a refusal, because macOS calls its hard limit infinite, and yet refuses a limit above
+    ``kern.maxfilesperproc``.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     most = wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
@@ -221,7 +231,8 @@ def raise_file_limit(wanted: int) -> int:
 def list_hosts_to_probe(host: str) -> tuple[str, ...]:
     """Return the addresses to bind in order to learn whether a program listens on ``host``.
 
-    With SO_REUSEADDR, macOS lets one address be bound although another program listens on all of them.
+    On macOS the wildcard address is included, because with SO_REUSEADDR, macOS lets a single address be bound although
+    another program listens on all addresses.
     """
     return (host,) if IS_LINUX else (host, "")
 
@@ -229,13 +240,12 @@ def list_hosts_to_probe(host: str) -> tuple[str, ...]:
 def is_connection_from_other_user(server: tuple[Any, ...], client: tuple[Any, ...]) -> bool:
     """Return whether a loopback connection that this process has accepted comes from another user.
 
-    Root does not count as another user.
+    ``server`` and ``client`` are the addresses of the connection's two ends, each beginning with host and port. A
+    connection that the client has closed has no owner any more, and counts as another user's. The result is False if
+    the system does not list connections, or if the client is outside this system, as a browser on Windows is for WSL.
 
-    The arguments are the addresses of its two ends, each beginning with host and port. A connection that the client has
-    closed has no owner any more, and counts as another user's. The result is False if the system does not list
-    connections, or if the client is outside of it, as a browser on Windows is for WSL.
-
-    macOS shows only the user's own connections, so there root counts as another user.
+    On Linux, root does not count as another user. macOS shows only the user's own connections, so there root counts as
+    another user.
     """
     server_end, client_end = _normalize_endpoint(*server[:2]), _normalize_endpoint(*client[:2])
     if not IS_LINUX:
@@ -257,15 +267,15 @@ class _TcpTableRow(NamedTuple):
 
 
 def _normalize_endpoint(host: str | bytes, port: int) -> _TcpEndpoint:
-    """Normalize one end of a connection, so that an IPv4 address is the same whether an IPv4 or an IPv6 socket has
-    it.
+    """Normalize one end of a connection, so that an IPv4 address has the same text whether it belongs to an IPv4 or
+    an IPv6 socket.
     """
     address = ip_address(host)
     return str(getattr(address, "ipv4_mapped", None) or address), port
 
 
 def _read_tcp_table(port: int) -> dict[tuple[_TcpEndpoint, _TcpEndpoint], _TcpTableRow]:
-    """Return the sockets that have this port at one of their ends, keyed by their local and their remote end."""
+    """Return the TCP sockets that have ``port`` at either end, keyed by their local and their remote end."""
 
     def parsed(text: str) -> _TcpEndpoint:
         host, _, number = text.partition(":")
@@ -283,7 +293,9 @@ def _read_tcp_table(port: int) -> dict[tuple[_TcpEndpoint, _TcpEndpoint], _TcpTa
 
 
 def _has_own_connection(own: _TcpEndpoint, remote: _TcpEndpoint) -> bool:
-    """Return whether a process of this user has a socket with these ends."""
+    """Return whether a process of the current user has a TCP socket with the local end ``own`` and the remote end
+    ``remote``.
+    """
     import psutil
 
     for process in psutil.process_iter():
@@ -358,16 +370,20 @@ def _exit_when_orphaned(parent: int) -> None:
 
 
 def forbid_memory_dumps() -> None:
-    """Keep Linux from piping this process's memory to a program, and other processes of the user from reading it.
+    """On Linux, prevent core dumps of this process from being piped to a program, and keep the user's other processes
+    from reading its memory.
 
-    macOS pipes no core dumps, and has its own rules for debuggers.
+    On macOS, do nothing, because it pipes no core dumps and has its own rules for debuggers.
     """
     if IS_LINUX:
         _prctl(_PR_SET_DUMPABLE, 0)
 
 
 def set_idle_priority() -> None:
-    """Use only processor time that no other process wants. On macOS, take the lowest priority."""
+    """Let this process use only processor time that no other process wants.
+
+    On macOS, give the process the lowest priority instead.
+    """
     if hasattr(os, "sched_setscheduler"):
         os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
     else:
@@ -375,7 +391,10 @@ def set_idle_priority() -> None:
 
 
 def set_thread_niceness(name: str, niceness: int) -> None:
-    """Set the niceness of this process's threads whose name begins with ``name``. On macOS, threads have none."""
+    """Set the niceness of this process's threads whose name begins with ``name``.
+
+    Do nothing on macOS, where threads have no niceness.
+    """
     threads = _PROC / "self" / "task"
     for thread in threads.iterdir() if IS_LINUX and threads.exists() else ():
         with suppress(OSError):  # it has just ended

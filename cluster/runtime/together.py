@@ -1,4 +1,4 @@
-"""Runs parts of a program that belong together, so that all end when one ends."""
+"""Runs several concurrent parts of a program, and ends all of them when one part ends."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from typing import Any
 
 
 async def run_until_first_ends(*parts: Awaitable[object]) -> None:
-    """Run all parts until the first ends, or until this is cancelled.
+    """Run all ``parts`` concurrently until the first part ends, or until this call is cancelled.
 
-    Then cancel the others and wait for their end. Raise the first part's exception, if any.
+    Then cancel the other parts and wait for them to end. Raise the exception of the part that ended first, if it had
+    any.
     """
     running = [asyncio.ensure_future(part) for part in parts]
     try:
@@ -30,9 +31,12 @@ async def cancel_and_wait(running: Collection[asyncio.Future[Any]]) -> None:
 
 
 async def run_and_cancel_in_order(*parts: Awaitable[object]) -> None:
-    """Run all parts until one ends. Then cancel them in the given order, each after the previous one has ended.
+    """Run all ``parts`` concurrently until one part ends.
 
-    Raise the error of the part that ended first, or else of the first one that failed while it was being stopped.
+    Then cancel the parts in the given order, each after the previous part has ended.
+
+    Raise the error of the part that ended first, or else the error of the first part that failed while it was being
+    stopped.
     """
     running = [asyncio.ensure_future(part) for part in parts]
     try:

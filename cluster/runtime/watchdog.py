@@ -1,7 +1,8 @@
 """Ends child processes when this process dies, even by SIGKILL, on any system.
 
 A watchdog is a shell that waits on a pipe whose other end only this process has. The pipe closes however this process
-ends. A shell starts in a millisecond; Python is started only then, to run this module as a program.
+ends. A shell is used because it starts in a millisecond. Only when the pipe closes does the shell start Python, to run
+this module as a program.
 """
 
 from __future__ import annotations
@@ -19,22 +20,30 @@ from cluster.runtime.children import PACKAGE_ROOT, ChildProcess, StdioTarget, bu
 from cluster.runtime.clock import SystemClock, sleep_blocking
 
 WATCHDOG_MARK_VARIABLE = "SWOOSH_WATCHDOG"
-"""This environment variable identifies the processes of one command."""
+"""This environment variable holds a watchdog's mark, by which the watchdog recognises the processes that its
+watched command has started.
+"""
 KILL_GRACE_SECONDS = 4.0
-"""A command has this long between SIGTERM and SIGKILL."""
+"""A watchdog waits this many seconds between sending SIGTERM and SIGKILL to its watched command."""
 _EXIT_POLL_SECONDS = 0.05
 _WAIT_FOR_PARENT_SCRIPT = "read -r leader; read -r nothing; "
 
 
 @dataclass(frozen=True, slots=True)
 class Watchdog:
-    """Represents a running watchdog. Its ``mark`` is unique among the running watchdogs."""
+    """Represents a running watchdog, which stops a child process if this process dies.
+
+    Its ``mark`` is unique among the running watchdogs.
+    """
 
     mark: str
     _pipe: int
 
     def watch_child(self, leader: int) -> None:
-        """Tell the watchdog the id of the child process, which must lead a session of its own. Call this only once."""
+        """Tell the watchdog the process id ``leader`` of the child, which must lead a session of its own.
+
+        Call this only once.
+        """
         os.write(self._pipe, b"%d\n" % leader)
 
 
@@ -42,9 +51,9 @@ class Watchdog:
 class ProcessTree:
     """Identifies a command and the processes that it has started.
 
-    These are its session, and each process that has its ``mark`` and works in its folder.
-
-    The mark alone is not enough, since the command may have started a daemon that serves others too.
+    The tree consists of the session of ``leader``, and of each process that has ``mark`` in its environment and works
+    inside ``folder``. The mark alone is not enough, since the command may have started a daemon that serves other
+    programs too.
     """
 
     leader: int | None
@@ -52,7 +61,7 @@ class ProcessTree:
     mark: str
 
     def list_running_pids(self) -> list[int]:
-        """Return the ids of the processes that still run."""
+        """Return the ids of the tree's processes that still run."""
         inside = os.path.join(self.folder.resolve(), "")
         return [
             each.pid
@@ -65,7 +74,10 @@ class ProcessTree:
         ]
 
     def signal_all_processes(self, number: signal.Signals) -> bool:
-        """Send a signal to each of the processes once. Return whether there were any."""
+        """Send the signal ``number`` once to each process of the tree.
+
+        Return whether the tree had any running processes.
+        """
         members, found = self.list_running_pids(), False
         if self.leader is not None:
             with suppress(ProcessLookupError, PermissionError):  # the group is empty
@@ -90,10 +102,10 @@ def kill_child_if_parent_dies() -> Iterator[Watchdog]:
 @contextmanager
 def stop_tree_if_parent_dies(folder: Path, held: Sequence[int] = ()) -> Iterator[Watchdog]:
     """Yield a watchdog that sends SIGTERM and then SIGKILL to the watched child's ``ProcessTree`` if this process dies
-    during the block.
+    during the ``with`` block.
 
     The child needs the watchdog's mark in the variable ``WATCHDOG_MARK_VARIABLE``. The file descriptors ``held`` stay
-    open until all its processes have ended, so a lock on one of them is held until then.
+    open until all of the child's processes have ended, so a lock on such a descriptor lasts until then.
     """
     script = '"$@" "$$" "$leader" || [ -z "$leader" ] || kill -s KILL -- "-$leader"'
     with _run_watchdog_shell(script, build_python_command(__name__, folder.absolute()), held) as watchdog:
@@ -113,7 +125,10 @@ def _run_watchdog_shell(script: str, arguments: Sequence[str], held: Sequence[in
 
 
 def main(folder: str, mark: str, leader: str) -> None:
-    """End a command whose parent has died. ``leader`` is empty if the parent died just as it started the command."""
+    """Stop the process tree of a command whose parent has died.
+
+    ``leader`` is the command's process id, or is empty if the parent died just as it started the command.
+    """
     tree, clock = ProcessTree(int(leader) if leader else None, Path(folder), mark), SystemClock()
     deadline = clock.monotonic() + KILL_GRACE_SECONDS
     tree.signal_all_processes(signal.SIGTERM)

@@ -1,10 +1,11 @@
 """Identifies the caller of a WHOOSH-compatible route, and its roles, by a bearer token.
 
 Callers of WHOOSH have no keys and sign nothing. They send a bearer token, which is either a service token that this
-node knows or a JWT from an identity provider. The node then signs proposals on behalf of the caller named here, so it
-must never accept a name that the token does not prove. A key per caller, held by the nodes, would prove no more, and
-the token itself in the proposal would be a secret in a permanent log. Without a token, the caller is `anonymous` and
-has the roles that the configuration grants to everyone, by default none.
+node knows or a JWT from an identity provider. The node then signs proposals on behalf of the caller that this module
+names, so the module must never accept a name that the token does not prove. A separate key per caller, held by the
+nodes, would prove no more than the node's signature. Putting the token itself into the proposal would put a secret into
+a permanent log. Without a token, the caller is `anonymous` and has the roles that the configuration grants to everyone,
+by default none.
 
 PyJWT verifies the signature of a JWT. Each key is bound to one algorithm when it is read, and the token's header can
 only choose among the keys. The token's times are checked here, by the node's clock. No part of a token may appear in an
@@ -37,27 +38,32 @@ integration and task ingestion, and `agent` covers claims and work.
 ANONYMOUS_CALLER_NAME = "anonymous"
 
 CALLER_NAME_CHARS_MAX = 120
-"""A caller's name becomes part of keys, and of the principal that a proposal is signed for, which may have 128
+"""Limits the length of a caller's name.
+
+The name becomes part of idempotency keys and of the principal that a proposal is signed for, which may have at most 128
 characters.
 """
 TOKEN_CHARS_MIN = 22
 """A token needs this many characters to hold 128 bits in base64."""
 TOKEN_CHARS_MAX = 8_192
 CLOCK_LEEWAY_SECONDS = 30
-"""The clocks of the identity provider and of this node may differ by this much."""
+"""When a JWT's times are checked, the clocks of the identity provider and of this node may differ by this many
+seconds.
+"""
 
 PUBLIC_KEY_ALGORITHMS = ("RS256", "ES256", "EdDSA")
 SHARED_SECRET_ALGORITHM = "HS256"
 SHARED_SECRET_BYTES_MIN = 32
 _PRIVATE_JWK_FIELDS = frozenset({"d", "k", "p", "q", "dp", "dq", "qi"})
 _ROLE_BY_JWT_ROLE = {**{role: role for role in WHOOSH_ROLES}, "team_lead": "developer"}
-_SIGNATURES = PyJWS(options={"enforce_minimum_key_length": True})
+_JWS_VERIFIER = PyJWS(options={"enforce_minimum_key_length": True})
 
 
 class BearerCaller(NamedTuple):
     """Describes a caller that a bearer token has identified.
 
-    ``agent`` is the only agent that it may act for. If that is empty, only its roles count.
+    ``agent`` is the only agent for which the caller may act. If ``agent`` is empty, only the caller's roles limit what
+    it may do.
     """
 
     name: str
@@ -72,7 +78,7 @@ class BearerCaller(NamedTuple):
 class JwtKey(PyJWK):
     """Holds a key for verifying JWTs, bound to one algorithm.
 
-    It compares equal to the same key when that is read again.
+    Two instances of the same key compare equal, even if the key was read twice.
     """
 
     def __eq__(self, other: object) -> bool:
@@ -97,10 +103,10 @@ class JwtProvider(NamedTuple):
 
 
 class BearerAccessConfig(NamedTuple):
-    """Says which callers a node accepts.
+    """Says which callers of WHOOSH's routes a node accepts.
 
     ``tokens`` maps service tokens to callers, ``anonymous`` has the roles of callers without a token, and ``provider``
-    identifies others by JWT.
+    identifies all other callers by their JWT.
     """
 
     tokens: Mapping[str, BearerCaller] = MappingProxyType({})
@@ -109,7 +115,7 @@ class BearerAccessConfig(NamedTuple):
 
 
 class InvalidTokenError(Exception):
-    """The token is not valid. The text says why, without quoting the token."""
+    """Signals that a bearer token is not valid. The message says why, without quoting the token."""
 
 
 def extract_bearer_token(authorization: str) -> str:
@@ -119,10 +125,11 @@ def extract_bearer_token(authorization: str) -> str:
 
 
 def identify_caller(access: BearerAccessConfig, authorization: str, now_s: int) -> BearerCaller:
-    """Identify the caller from an ``Authorization`` header; ``now_s`` in seconds since 1970.
+    """Identify the caller from the ``Authorization`` header in ``authorization``.
 
-    Raises:
-        InvalidTokenError: the header has no valid token.
+    ``now_s`` is the current time in seconds since 1970.
+
+    Return the anonymous caller if the header is empty. Raise ``InvalidTokenError`` if the header has no valid token.
     """
     if not authorization:
         return BearerCaller(ANONYMOUS_CALLER_NAME, access.anonymous)
@@ -198,7 +205,7 @@ def _verify_jwt_signature(provider: JwtProvider, token: str) -> bytes:
             "the token is not one of this node's service tokens, and no keys for JWTs are configured"
         )
     try:
-        head = _SIGNATURES.get_unverified_header(token)
+        head = _JWS_VERIFIER.get_unverified_header(token)
     except (PyJWTError, ValueError):
         raise InvalidTokenError("the token is neither one of this node's service tokens nor a JWT") from None
     algorithms = sorted({key.algorithm_name for key in provider.keys})
@@ -213,7 +220,7 @@ def _verify_jwt_signature(provider: JwtProvider, token: str) -> bytes:
         )
     for key in named:
         try:
-            return bytes(_SIGNATURES.decode_complete(token, key, algorithms=[key.algorithm_name])["payload"])
+            return bytes(_JWS_VERIFIER.decode_complete(token, key, algorithms=[key.algorithm_name])["payload"])
         except InvalidSignatureError:
             continue
         except (PyJWTError, ValueError):
@@ -222,7 +229,10 @@ def _verify_jwt_signature(provider: JwtProvider, token: str) -> bytes:
 
 
 def _check_token_times(claims: _JwtClaims, now_s: int) -> None:
-    """Check the token's times against `now_s`, not this machine's clock: a node may run on another clock."""
+    """Raise ``InvalidTokenError`` if the JWT has expired or is not valid yet at `now_s`.
+
+    The time is passed in because a node may run on another clock than this machine's.
+    """
     if now_s >= claims.exp + CLOCK_LEEWAY_SECONDS:
         raise InvalidTokenError(f"the token expired {now_s - claims.exp:.0f} s ago")
     begins = max(claims.nbf, claims.iat)
@@ -231,7 +241,10 @@ def _check_token_times(claims: _JwtClaims, now_s: int) -> None:
 
 
 def _check_issuer_and_audience(provider: JwtProvider, claims: _JwtClaims) -> None:
-    """Check issuer and audience. A token with an audience is not valid for anyone else (RFC 7519 §4.1.3)."""
+    """Raise ``InvalidTokenError`` unless the JWT's issuer and audience match those of ``provider``.
+
+    A token that names an audience is not valid for anyone else (RFC 7519 §4.1.3).
+    """
     if provider.issuer and claims.iss != provider.issuer:
         raise InvalidTokenError(f"the token's issuer is not {provider.issuer}")
     audience = (claims.aud,) if isinstance(claims.aud, str) else claims.aud
@@ -249,12 +262,13 @@ def _is_valid_caller_name(text: str) -> bool:
 
 
 def parse_service_tokens(text: str) -> dict[str, BearerCaller]:
-    """Read service tokens from lines ``NAME ROLE[,ROLE] TOKEN [agent=ID]``; lines that begin with ``#`` are comments.
+    """Parse service tokens from lines of the form ``NAME ROLE[,ROLE] TOKEN [agent=ID]``, and return the callers by
+    token. Lines that begin with ``#`` are comments.
 
-    A name may appear on several lines with the same rights, so that its token can be replaced without a gap.
+    A name may appear on several lines with the same rights, so that its token can be replaced without an interruption.
 
-    Raises:
-        Malformed: a line is not valid. The text gives only its number, since a misplaced word may be a token.
+    Raise ``Malformed`` if a line is not valid. The message gives only the line's number, since a misplaced word may be
+    a token.
     """
     found: dict[str, BearerCaller] = {}
     rights: dict[str, BearerCaller] = {}
@@ -341,10 +355,9 @@ def _parse_public_jwk(number: int, members: dict[str, Any]) -> JwtKey:
 
 
 def build_shared_secret_key(secret: str) -> JwtKey:
-    """Make the key for a secret that this node shares with an identity provider.
+    """Build the key that verifies JWTs signed with ``secret``, which this node shares with an identity provider.
 
-    Raises:
-        Malformed: the secret is too short, or is a public key instead.
+    Raise ``Malformed`` if the secret is too short, or is really a public key or a certificate.
     """
     if len(secret.encode()) < SHARED_SECRET_BYTES_MIN:
         raise Malformed(f"a shared secret has at least {SHARED_SECRET_BYTES_MIN} bytes; this has {len(secret)}")

@@ -1,10 +1,10 @@
 """Loads the operator's certificate that a node presents to its callers, and reloads it when its files change.
 
-Each certificate gets a TLS context of its own, so a renewal may change the kind of key, and a failed one leaves nothing
-behind. New connections use the new certificate, and open connections stay.
+Each certificate gets a TLS context of its own, so a renewal may change the kind of key, and a failed renewal leaves
+nothing behind. New connections use the new certificate, and open connections stay.
 
-A node starts even with an expired certificate, and warns, because the other members need its vote whatever callers
-think of it. But it never replaces the certificate in use with one that is not valid now.
+A node starts even with an expired certificate, and only warns, because the other members need its vote even if callers
+refuse its certificate. But the node never replaces the certificate in use with a certificate that is not valid now.
 """
 
 from __future__ import annotations
@@ -21,10 +21,13 @@ from cluster.runtime.clock import Clock
 from cluster.runtime.file_watch import FileWatch
 from cluster.security import certificates, secret_files, tls
 from cluster.security.renewal import EXPIRY_WARNING_DAYS
-from cluster.security.secret_files import Vault
+from cluster.security.secret_files import SecretFileDecryptor
 
 EXPIRY_WARNING_LIFETIME_FRACTION = 0.25
-"""A short-lived certificate gets its warning when this much of its life is left. ACME clients renew at a third."""
+"""A node warns about a short-lived certificate once only this share of the certificate's lifetime is left.
+
+ACME clients renew earlier, when a third is left.
+"""
 
 _log = structlog.get_logger(__name__)
 
@@ -45,17 +48,18 @@ class LoadedCertificate:
         return min(each.not_valid_after_utc for each in self.chain)
 
     def explain_invalidity(self, now: datetime) -> str | None:
-        """Return why callers would refuse the certificate at this time, or None if it is valid."""
+        """Return why callers would refuse the certificate at the time ``now``, or None if it is valid then."""
         if now < self.valid_from:
             return f"is not valid before {self.valid_from:%Y-%m-%d %H:%M} UTC"
         return f"expired on {self.valid_until:%Y-%m-%d %H:%M} UTC" if now > self.valid_until else None
 
 
-def load_certificate(certificate: Path, key: Path, vault: Vault) -> LoadedCertificate:
-    """Read a certificate with its chain, and its key. The key may be sealed or not, as tools that renew it write it.
+def load_certificate(certificate: Path, key: Path, vault: SecretFileDecryptor) -> LoadedCertificate:
+    """Read a certificate with its chain, and its private key.
 
-    Raises:
-        OSError, ValueError, SecretError: a file cannot be read, or the two do not belong together.
+    The key may be sealed or not, depending on the tool that renews it.
+
+    Raise OSError, ValueError or SecretError if a file cannot be read, or if the key does not belong to the certificate.
     """
     pem = certificate.read_bytes()
     key_pem = vault.decrypt_file(key) if secret_files.is_encrypted_file(key) else key.read_bytes()
@@ -73,13 +77,13 @@ def load_certificate(certificate: Path, key: Path, vault: Vault) -> LoadedCertif
     return LoadedCertificate(chain, context)
 
 
-class CallerCertificate:
-    """Keeps the certificate of one node's HTTP port up to date.
+class CallerCertificateReloader:
+    """Holds the certificate that a node's HTTP port presents to callers, and reloads it when its files change.
 
-    Its constructor raises the same errors as `load_certificate`.
+    The constructor raises the same errors as `load_certificate`.
     """
 
-    def __init__(self, certificate: Path, key: Path, vault: Vault, clock: Clock) -> None:
+    def __init__(self, certificate: Path, key: Path, vault: SecretFileDecryptor, clock: Clock) -> None:
         self._certificate, self._key, self._vault, self._clock = certificate, key, vault, clock
         self._in_use = load_certificate(certificate, key, vault)
         self.watch = FileWatch(

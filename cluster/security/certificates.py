@@ -5,7 +5,7 @@ exactly one DNS name, `<node>.<cluster_id>`, and is valid for client and server,
 The authority can sign only names under its own cluster id, and no further authorities.
 
 This module must never overwrite a file, because replacing a key by accident locks a node out. It does not read the
-clock: the caller sets the validity. Only the cryptography library generates keys and serial numbers.
+clock, so the caller sets each certificate's validity. Only the cryptography library generates keys and serial numbers.
 """
 
 from collections.abc import Iterable
@@ -29,7 +29,7 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from cluster.security.secret_files import write_private_file
-from cluster.security.tls import Credentials, PeerName
+from cluster.security.tls import NodeTlsCredentials, PeerName
 from swoosh.hashing import compute_hex_digest
 
 AUTHORITY, NODE = "ca.crt", "node.crt"
@@ -47,9 +47,11 @@ class KeyPair:
 
 @dataclass(frozen=True, slots=True)
 class TrustedAuthorities:
-    """Lists the authorities that a node trusts, and names the one that issued its certificate if that is among them.
+    """Lists the certificate authorities that a node trusts.
 
-    Each is identified by a hash of its key, which stays the same when the authority's validity is extended.
+    ``issuer`` names the authority that issued the node's certificate, if it is among them.
+
+    Each authority is identified by a hash of its key, which stays the same when the authority's validity is extended.
     """
 
     authorities: tuple[str, ...]
@@ -57,9 +59,11 @@ class TrustedAuthorities:
 
 
 def create_authority(cluster_id: str, *, not_before: datetime, not_after: datetime) -> KeyPair:
-    """Create a self-signed authority for one cluster. Times are timezone-aware.
+    """Create a self-signed certificate authority for one cluster.
 
-    Raises PeerNameError if `cluster_id` is not one DNS label.
+    ``not_before`` and ``not_after`` must be timezone-aware.
+
+    Raise PeerNameError if `cluster_id` is not a single DNS label.
     """
     return _build_authority_certificate(cluster_id, ec.generate_private_key(ec.SECP256R1()), not_before, not_after)
 
@@ -69,8 +73,8 @@ def extend_authority_validity(
 ) -> KeyPair:
     """Reissue the authority's certificate with a new period of validity.
 
-    Its name and key stay the same, so the old and the new one verify the same certificates. An authority that
-    `create_authority` did not create is returned unchanged.
+    The authority's name and key stay the same, so its old and new certificates verify the same node certificates. An
+    authority that `create_authority` did not create is returned unchanged.
     """
     made = _build_authority_certificate(cluster_id, _load_authority_key(authority), not_before, not_after)
     old, new = (x509.load_pem_x509_certificate(each.certificate) for each in (authority, made))
@@ -94,9 +98,11 @@ def _build_authority_certificate(
 
 
 def issue_node_certificate(authority: KeyPair, name: PeerName, *, not_before: datetime, not_after: datetime) -> KeyPair:
-    """Create a certificate for `name`, signed by `authority`. Times are timezone-aware and lie within the authority's.
+    """Create a certificate for the member `name`, signed by `authority`.
 
-    Raises PeerNameError if `name` is not a valid member name.
+    ``not_before`` and ``not_after`` must be timezone-aware, and lie within the authority's period of validity.
+
+    Raise PeerNameError if `name` is not a valid member name.
     """
     PeerName.parse(str(name))
     issuer = x509.load_pem_x509_certificate(authority.certificate)
@@ -122,12 +128,17 @@ def generate_private_key_pem() -> bytes:
 
 
 def derive_public_key_der(pem: bytes, what: str) -> bytes:
-    """Return the public half of a private key, as DER. Raise ValueError as `parse_private_key` does."""
+    """Return the public key, as DER, that belongs to the private key in ``pem``.
+
+    If the private key cannot be read, raise a ValueError that refers to it as ``what``.
+    """
     return parse_private_key(pem, what).public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
 
 
 def create_self_signed_certificate(pem: bytes, what: str, hosts: Iterable[str], now: datetime) -> bytes:
-    """Create a server's certificate for callers that pin its key.
+    """Create a self-signed server certificate for ``hosts`` from the private key in ``pem``.
+
+    Callers trust such a certificate by pinning its key.
 
     Raise ValueError unless the key is an EC key, as from `generate_private_key_pem`.
     """
@@ -168,30 +179,34 @@ def parse_private_key(pem: bytes, what: str) -> PrivateKeyTypes:
 
 
 def write_authority_files(directory: Path, authority: KeyPair) -> None:
-    """Write `ca.crt` (0644) and `ca.key` (0600). Keep the key off the nodes: with it, anyone can add members.
+    """Write the authority's `ca.crt` (0644) and `ca.key` (0600) into ``directory``.
 
-    Raises FileExistsError if either exists.
+    Keep that key off the nodes, because anyone who has it can add members.
+
+    Raise FileExistsError if either file exists.
     """
     write_private_file(directory / "ca.key", authority.key)
     write_private_file(directory / AUTHORITY, authority.certificate, mode=0o644)
 
 
-def write_node_certificates(directory: Path, authority_certificate: bytes, node: KeyPair) -> Credentials:
-    """Write a node's certificates, `ca.crt` and `node.crt` (0644). The caller encrypts the key and stores it.
+def write_node_certificates(directory: Path, authority_certificate: bytes, node: KeyPair) -> NodeTlsCredentials:
+    """Write a node's certificates, `ca.crt` and `node.crt` (0644), and return its credentials.
 
-    Raises FileExistsError if either exists.
+    The caller encrypts and stores the node's private key.
+
+    Raise FileExistsError if either file exists.
     """
     write_private_file(directory / NODE, node.certificate, mode=0o644)
     write_private_file(directory / AUTHORITY, authority_certificate, mode=0o644)
-    return Credentials(directory, authority_certificate, node.certificate, node.key)
+    return NodeTlsCredentials(directory, authority_certificate, node.certificate, node.key)
 
 
-def read_node_credentials(directory: Path, key: bytes) -> Credentials:
+def read_node_credentials(directory: Path, key: bytes) -> NodeTlsCredentials:
     """Read the credentials in a directory that `write_node_certificates` has written.
 
     Raises ValueError or OSError if a file holds no certificate, or the key does not belong to the node's certificate.
     """
-    found = Credentials(
+    found = NodeTlsCredentials(
         directory, _read_certificate_file(directory / AUTHORITY), _read_certificate_file(directory / NODE), key
     )
     certified = x509.load_pem_x509_certificate(found.certificate).public_key()
@@ -210,24 +225,26 @@ def _read_certificate_file(file: Path) -> bytes:
 
 
 def read_expiry_time(certificate: Path) -> int:
-    """Return when a file of certificates expires, in seconds since 1970.
+    """Return when the certificates in the file ``certificate`` expire, in seconds since 1970.
 
-    A node's file expires with the earliest certificate of its chain, and an authority's file with its latest. Raise
-    ValueError if it holds no certificate.
+    A node's file expires with the earliest certificate of its chain, and an authority's file expires with its latest
+    certificate. Raise ValueError if the file holds no certificate.
     """
     end = _get_earliest_expiry if certificate.name == NODE else get_latest_expiry
     return int(end(certificate.read_bytes()).timestamp())
 
 
-def get_credentials_expiry(credentials: Credentials) -> int:
-    """Return when the node's certificate or its authority's expires, whichever is first, in seconds since 1970."""
+def get_credentials_expiry(credentials: NodeTlsCredentials) -> int:
+    """Return when the node's certificate or its authority's certificate expires, whichever is first, in seconds
+    since 1970.
+    """
     return int(min(_get_earliest_expiry(credentials.certificate), get_latest_expiry(credentials.authority)).timestamp())
 
 
 def get_latest_expiry(certificate: bytes) -> datetime:
-    """Return when a PEM certificate expires, or the latest expiry if there are several.
+    """Return when the PEM ``certificate`` expires, or the latest expiry if the text holds several certificates.
 
-    Raise ValueError if there is none.
+    Raise ValueError if it holds no certificate.
     """
     return max(found.not_valid_after_utc for found in x509.load_pem_x509_certificates(certificate))
 
@@ -236,9 +253,12 @@ def _get_earliest_expiry(chain: bytes) -> datetime:
     return min(found.not_valid_after_utc for found in x509.load_pem_x509_certificates(chain))
 
 
-def check_issuer(certificate: bytes, authority: Path) -> None:
-    """Raise ValueError unless an authority in the file `authority` issued a PEM certificate, as members demand of each
-    other. Authorities between the two may follow the certificate.
+def check_certificate_issuer(certificate: bytes, authority: Path) -> None:
+    """Raise ValueError unless the PEM ``certificate`` was issued by an authority in the file `authority`.
+
+    Members demand the same of each other's certificates.
+
+    The certificates of intermediate authorities may follow the first certificate in ``certificate``.
     """
     issued, *between = x509.load_pem_x509_certificates(certificate)
     trusted = x509.load_pem_x509_certificates(authority.read_bytes())
@@ -255,8 +275,10 @@ def check_issuer(certificate: bytes, authority: Path) -> None:
         issued = issuer
 
 
-def list_trusted_authorities(credentials: Credentials) -> TrustedAuthorities:
-    """List the authorities that these credentials trust, and find the one that issued their certificate."""
+def list_trusted_authorities(credentials: NodeTlsCredentials) -> TrustedAuthorities:
+    """List the certificate authorities that ``credentials`` trust, and name the authority among them that issued
+    the node's certificate.
+    """
     trusted = x509.load_pem_x509_certificates(credentials.authority)
     chain = x509.load_pem_x509_certificates(credentials.certificate)
     issuer = next((by for each in chain for by in trusted if _is_issued_by(each, by)), None)

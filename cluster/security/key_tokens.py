@@ -1,7 +1,7 @@
 """Creates and verifies read tokens that a key signs for itself, so that nobody has to copy a secret from the nodes.
 
-A token is a public key and its signature on the cluster's id. It does not expire: a node accepts it for as long as the
-key may read. Its holder can read, but cannot sign a proposal.
+A token consists of a public key and that key's signature on the cluster's id. The token does not expire: a node accepts
+it for as long as the key may read. The token's holder can read, but cannot sign a proposal.
 """
 
 from __future__ import annotations
@@ -30,13 +30,16 @@ def create_read_token(key: Key, cluster_id: str) -> str:
 
 
 def extract_claimed_principal(token: str) -> str | None:
-    """Return the principal that a token names, or None if it is another kind of token. Nothing is verified."""
+    """Return the principal that a key's read token names, or None if ``token`` is another kind of token.
+
+    The token's signature is not verified.
+    """
     found = _READ_TOKEN_PATTERN.fullmatch(token)
     return principal.CANONICAL_PREFIX + found[1] if found else None
 
 
 def is_signed_for_cluster(token: str, cluster_ids: Iterable[str]) -> bool:
-    """Return whether the key that a token names has signed it for one of these clusters."""
+    """Return whether ``token`` is a read token that its own key has signed for one of ``cluster_ids``."""
     found = _READ_TOKEN_PATTERN.fullmatch(token)
     return found is not None and any(
         statements.verify(principal.CANONICAL_PREFIX + found[1], _build_token_statement(each), found[2])

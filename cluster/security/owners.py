@@ -18,13 +18,18 @@ from shlex import quote
 
 
 def copy_ownership(path: Path, like: os.stat_result) -> None:
-    """Give a file the owner and group of another, as far as this process may: only root can change an owner."""
+    """Give the file at ``path`` the owner and group in ``like``, as far as this process may.
+
+    Only root can change the owner.
+    """
     with suppress(OSError):
         os.chown(path, like.st_uid if os.geteuid() == 0 else -1, like.st_gid, follow_symlinks=False)
 
 
 def chown_to_directory_owner(paths: Iterable[Path], directory: Path) -> None:
-    """If this process is root, give its files at and below `paths` to the owner of a directory."""
+    """If this process runs as root, give the files that root owns at and below `paths` to the owner of
+    ``directory``.
+    """
     if os.geteuid() != 0 or not directory.exists():
         return
     like = directory.stat()

@@ -1,8 +1,8 @@
-"""Reloads a node's certificate after a renewal, and warns before the one in use expires.
+"""Reloads a node's certificate after a renewal, and warns before the certificate in use expires.
 
-New connections use the new files. Open connections stay, unless an authority has left `ca.crt`: then all are closed,
-since any of them may rest on it. A renewal writes two files, the certificate and its key, so files that do not match
-are read again later.
+New connections use the new files. Open connections stay, unless an authority has been removed from `ca.crt`. In that
+case all connections are closed, since any of them may rely on that authority. A renewal writes two files, the
+certificate and its key, so files that do not match are read again later.
 
 A certificate that the other members would refuse is not loaded, and the node warns until it is replaced.
 """
@@ -18,20 +18,25 @@ import structlog
 from cluster.runtime.clock import Clock
 from cluster.runtime.file_watch import FileWatch
 from cluster.security import certificates, tls
-from cluster.security.tls import Credentials
+from cluster.security.tls import NodeTlsCredentials
 
 DAY_SECONDS = 86_400
 EXPIRY_WARNING_DAYS = 30
 RENEWAL_RETRY_DELAY_SECONDS = 1.0
-"""A starting node waits this long for the second file of a renewal."""
+"""A starting node waits this many seconds before it retries loading its credentials, in case a renewal has written
+only one of the certificate and its key so far.
+"""
 
 T = TypeVar("T")
 _log = structlog.get_logger(__name__)
 
 
 async def load_credentials_with_retry(load: Callable[[], T], clock: Clock) -> T:
-    """Load the credentials at a start. If that fails, try once more: a renewal may have written only one of its two
-    files so far. The error of the second try is raised."""
+    """Load a node's credentials with ``load`` when the node starts.
+
+    If loading fails, wait briefly and try once more, because a renewal may have written only one of its two files so
+    far. Raise the error of the second try.
+    """
     try:
         return load()
     except Exception:
@@ -42,13 +47,14 @@ async def load_credentials_with_retry(load: Callable[[], T], clock: Clock) -> T:
 class NodeCertificateReloader:
     """Reloads one node's certificate when its files change, and warns before it expires.
 
-    Args:
-        load: reads the files again, and raises an exception that says what is wrong with them.
-        files: are the files that `load` reads.
-        in_use: are the credentials with which the node's TLS contexts were created, all before the files are watched.
+    ``load`` reads the files again, and raises an exception that says what is wrong with them. ``files`` lists the files
+    that ``load`` reads. ``in_use`` holds the credentials with which the node's TLS contexts were created. All of those
+    contexts must be created before the files are watched.
     """
 
-    def __init__(self, load: Callable[[], Credentials], files: tuple[Path, ...], in_use: Credentials, clock: Clock):
+    def __init__(
+        self, load: Callable[[], NodeTlsCredentials], files: tuple[Path, ...], in_use: NodeTlsCredentials, clock: Clock
+    ):
         self._load, self._in_use, self._clock = load, in_use, clock
         self.watch = FileWatch(lambda: files, self._reload_certificate, clock, what="renewed certificate")
         self._newest = in_use
@@ -60,10 +66,10 @@ class NodeCertificateReloader:
         found = self._load()
         if found == self._newest:
             return
-        certificates.check_issuer(found.certificate, found.directory / certificates.AUTHORITY)
+        certificates.check_certificate_issuer(found.certificate, found.directory / certificates.AUTHORITY)
         trust = certificates.list_trusted_authorities(found)
         withdrawn = sorted({*self.trust.authorities} - {*trust.authorities})
-        tls.renew_contexts(self._in_use, found, withdraws=bool(withdrawn))
+        tls.renew_tls_contexts(self._in_use, found, withdraws=bool(withdrawn))
         self._newest, self.expires_at, self.trust = found, certificates.get_credentials_expiry(found), trust
         if withdrawn:
             _log.info("certificate authority no longer trusted; members connect again", authorities=withdrawn)

@@ -34,7 +34,7 @@ _GROUP_AND_OTHER_PERMISSIONS = stat.S_IRWXG | stat.S_IRWXO
 
 
 class SecretError(Exception):
-    """A secret cannot be read. The text names the file, the reason and the remedy."""
+    """Reports that a secret cannot be read. The message names the file, the reason and the remedy."""
 
 
 class SecretString(str):
@@ -47,12 +47,15 @@ class SecretString(str):
 
 
 @dataclass(frozen=True, slots=True)
-class Vault:
-    """Decrypts files with one identity, the file at ``path``, which is read only when a file is decrypted.
+class SecretFileDecryptor:
+    """Decrypts secret files with the AGE identity (a private key) in the file at ``path``.
 
-    ``handed_over``: a supervisor made that file for this process. systemd grants access with an access control list,
-    whose mask then appears in the mode as the group's rights, so these are not checked. Nor are they if the file
-    belongs to another user: a container's supervisor mounts it for a group, and this process cannot change that.
+    The identity is read only when it is needed.
+
+    ``handed_over`` is true if a supervisor such as systemd made the identity file for this process. The file's group
+    permissions are then not checked, because systemd grants access with an access control list, whose mask appears as
+    group permissions. The group permissions are also not checked if the file belongs to another user, because a
+    container's supervisor mounts the file for a group, and this process cannot change that.
     """
 
     path: Path
@@ -87,11 +90,12 @@ class Vault:
         except ValueError as error:
             raise SecretError(f"{path}: {error}") from None
 
-    def read_recipient(self) -> str:
-        """Return the public recipient for which files must be encrypted so that this identity can decrypt them.
+    def read_public_recipient(self) -> str:
+        """Return the AGE recipient (the public key) for which files must be encrypted so that this object can decrypt
+        them.
 
         Raises:
-            SecretError: there is no identity.
+            SecretError: the identity file holds no usable identity.
         """
         return str(self._load_identity().to_public())
 
@@ -127,18 +131,23 @@ def is_encrypted_file(path: Path) -> bool:
     return path.read_bytes().startswith(_AGE_FILE_HEADERS)
 
 
-def generate_identity() -> tuple[bytes, str]:
-    """Generate an AGE identity. Return the content of its file, and its recipient."""
+def generate_age_identity() -> tuple[bytes, str]:
+    """Generate an AGE identity (a private key).
+
+    Return the content for the identity file, and the matching recipient (the public key).
+    """
     identity = x25519.Identity.generate()
     recipient = str(identity.to_public())
     return f"# public key: {recipient}\n{identity}\n".encode(), recipient
 
 
 def encrypt_for_recipients(plain: bytes, recipients: Sequence[str]) -> bytes:
-    """Encrypt to all recipients, as text. Each of them can decrypt it alone.
+    """Encrypt ``plain`` with AGE, and return the result as ASCII text.
+
+    Each of the ``recipients`` can decrypt the result alone.
 
     Raises:
-        SecretError: there is no recipient, or one is not valid.
+        SecretError: there is no recipient, or a recipient is not valid.
     """
     try:
         return pyrage.encrypt(plain, [x25519.Recipient.from_str(each) for each in recipients], armored=True)
@@ -163,7 +172,8 @@ def read_recipients_file(path: Path) -> list[str]:
 
 
 def write_private_file(path: Path, data: bytes, mode: int = 0o600) -> None:
-    """Create a file with its final mode, so that others can never read a secret. If it cannot be written, none stays.
+    """Create a file that has the permissions ``mode`` from the start, so that other users can never read a secret in
+    it. Remove the file again if ``data`` cannot be written.
 
     Raises:
         FileExistsError: the file exists.

@@ -18,15 +18,18 @@ from pathlib import Path
 from typing import Any, NamedTuple, Self
 
 RAFT_ALPN_PROTOCOL = "swoosh-raft/1"
-"""The consensus stream uses this ALPN name (RFC 7301)."""
+"""Names the ALPN protocol (RFC 7301) of the connections that carry Raft messages between members."""
 HTTP_ALPN_PROTOCOL = "http/1.1"
-"""Forwarded requests and snapshots use this ALPN name."""
+"""Names the ALPN protocol of the connections that carry forwarded requests and snapshots between members."""
 
 _DNS_LABEL_PATTERN = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?", re.ASCII)
 
 
 class PeerNameError(ValueError):
-    """A name or certificate does not identify a member: it needs exactly one `<node>.<cluster_id>`."""
+    """Reports that a name or certificate identifies no cluster member.
+
+    A member needs exactly one name of the form `<node>.<cluster_id>`.
+    """
 
 
 class PeerName(NamedTuple):
@@ -66,11 +69,12 @@ def extract_peer_name(certificate: Mapping[str, Any] | None) -> PeerName:
 
 
 @dataclass(frozen=True, slots=True)
-class Credentials:
-    """Holds one node's credentials as PEM: the trusted authority, its own certificate, and the certificate's key.
+class NodeTlsCredentials:
+    """Holds one node's TLS credentials as PEM: the trusted certificate authority, the node's certificate, and the
+    certificate's key.
 
-    They are the contents of the files in `directory` at the time they were read. A renewal may replace the files at any
-    moment.
+    The values are the contents of the files in `directory` at the time of reading. A certificate renewal may replace
+    the files at any moment.
     """
 
     directory: Path
@@ -92,13 +96,13 @@ class MemberTlsContext(ssl.SSLContext):
     _newest: "MemberTlsContext"
     _since_withdrawal: list["MemberTlsContext"]
     on_withdrawal: list[Callable[[], None]]
-    """These callbacks run when an authority is no longer trusted.
+    """Lists the callbacks that run when a certificate authority is no longer trusted.
 
-    Each closes the connections that its owner has made so far.
+    Each callback closes the connections that the code which registered it has made so far.
     """
 
     @classmethod
-    def from_credentials(cls, side: Any, credentials: Credentials, protocols: Sequence[str]) -> Self:
+    def from_credentials(cls, side: Any, credentials: NodeTlsCredentials, protocols: Sequence[str]) -> Self:
         """Create a context from a node's credentials.
 
         ``side`` is `ssl.PROTOCOL_TLS_SERVER` or `ssl.PROTOCOL_TLS_CLIENT`. Raise OSError as `load_certificate_and_key`
@@ -123,17 +127,25 @@ class MemberTlsContext(ssl.SSLContext):
         return ssl.SSLContext.wrap_bio(self._newest, *arguments, **options)
 
     def is_connection_outdated(self, connection: ssl.SSLObject) -> bool:
-        """Return whether an authority was withdrawn after this connection began, so that its handshake proves
-        nothing.
+        """Return whether trust in a certificate authority was withdrawn after ``connection`` began.
+
+        If so, the connection's handshake no longer proves who the peer is.
         """
         return connection.context not in self._since_withdrawal
 
-    def create_successor(self, credentials: Credentials) -> Self:
-        """Create a context like this one with other credentials. Raise OSError as `load_certificate_and_key` does."""
+    def create_successor(self, credentials: NodeTlsCredentials) -> Self:
+        """Create a TLS context with the same side and protocols as this context, but with the new ``credentials``.
+
+        Raise OSError if the certificate or key cannot be loaded.
+        """
         return self.from_credentials(self.protocol, credentials, self._protocols)
 
     def switch_to_successor(self, successor: "MemberTlsContext", *, withdraws: bool) -> None:
-        """Make new connections use ``successor``. If that ``withdraws`` an authority, close the earlier connections."""
+        """Make new connections use the TLS context ``successor``.
+
+        If ``withdraws`` is true, which means that a certificate authority is no longer trusted, also close all earlier
+        connections.
+        """
         self._newest = successor
         self._since_withdrawal = [successor] if withdraws else [*self._since_withdrawal, successor]
         for close in self.on_withdrawal if withdraws else ():
@@ -144,10 +156,10 @@ class PeerPortTlsContext(MemberTlsContext):
     """Marks the TLS context of the peer port. `peer_port.peer_id` recognises requests to the peer port by this type."""
 
 
-def create_server_context(credentials: Credentials) -> PeerPortTlsContext:
-    """Create the context for accepting connections from members, with both protocols of the peer port.
+def create_server_context(credentials: NodeTlsCredentials) -> PeerPortTlsContext:
+    """Create the TLS context for accepting Raft and HTTP connections from other members.
 
-    Raises OSError as `load_certificate_and_key` does.
+    Raise OSError if the certificate or key cannot be loaded.
     """
     context = PeerPortTlsContext.from_credentials(
         ssl.PROTOCOL_TLS_SERVER, credentials, [RAFT_ALPN_PROTOCOL, HTTP_ALPN_PROTOCOL]
@@ -156,25 +168,24 @@ def create_server_context(credentials: Credentials) -> PeerPortTlsContext:
     return context
 
 
-def create_client_context(credentials: Credentials, protocol: str) -> MemberTlsContext:
-    """Create the context for connecting to a member with `protocol`.
+def create_client_context(credentials: NodeTlsCredentials, protocol: str) -> MemberTlsContext:
+    """Create the TLS context for connecting to another member with the ALPN protocol `protocol`.
 
-    Pass `server_hostname=str(PeerName(...))` with each connection.
-
-    Raises OSError as `load_certificate_and_key` does.
+    The caller must pass `server_hostname=str(PeerName(...))` with each connection. Raise OSError if the certificate or
+    key cannot be loaded.
     """
     context = MemberTlsContext.from_credentials(ssl.PROTOCOL_TLS_CLIENT, credentials, [protocol])
     credentials.contexts.append(context)
     return context
 
 
-def renew_contexts(in_use: Credentials, renewed: Credentials, *, withdraws: bool) -> None:
-    """Make new connections use the renewed credentials.
+def renew_tls_contexts(in_use: NodeTlsCredentials, renewed: NodeTlsCredentials, *, withdraws: bool) -> None:
+    """Make all TLS contexts that were created from the credentials ``in_use`` use the ``renewed`` credentials for new
+    connections.
 
-    Pass ``withdraws`` if they lack an authority that was trusted so far: all connections are then closed, and members
-    connect again.
-
-    Raises OSError as `load_certificate_and_key` does, and then changes nothing.
+    Set ``withdraws`` if the renewed credentials lack a certificate authority that was trusted so far. All connections
+    are then closed, and the members connect again. If the certificate or key cannot be loaded, raise OSError and change
+    nothing.
     """
     successors = [context.create_successor(renewed) for context in in_use.contexts]
     for context, successor in zip(in_use.contexts, successors, strict=True):
@@ -182,9 +193,9 @@ def renew_contexts(in_use: Credentials, renewed: Credentials, *, withdraws: bool
 
 
 def load_certificate_and_key(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
-    """Load a certificate and its key from memory.
+    """Load a certificate and its key from memory into the TLS ``context``.
 
-    Raises OSError if one is not PEM or is far too long, or if they do not belong together.
+    Raise OSError if the certificate or the key is not PEM or is far too long, or if the two do not belong together.
     """
     with _expose_as_pipe(certificate) as certfile, _expose_as_pipe(key) as keyfile:
         try:
@@ -200,9 +211,9 @@ def load_certificate_and_key(context: ssl.SSLContext, certificate: bytes, key: b
 
 @contextmanager
 def _expose_as_pipe(content: bytes) -> Iterator[str]:
-    """Yield the path of a pipe with this content.
+    """Yield the path of a pipe from which ``content`` can be read.
 
-    The ssl library reads keys only from files, and a pipe never reaches a disk.
+    The ssl library reads keys only from paths, and a pipe keeps a private key off the disk.
     """
     reader, writer = os.pipe()
     try:

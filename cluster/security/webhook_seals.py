@@ -1,6 +1,7 @@
-"""Verifies that a webhook comes from a forge, by the secret that both share.
+"""Verifies that a webhook comes from a forge, using the secret that the forge and the cluster share.
 
-The timestamp is not checked. A repeated delivery gets the same response as the first, so a replay has no effect.
+The webhook's timestamp is not checked. A repeated delivery gets the same response as the first delivery, so a replay
+has no effect.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ _SIGNING_TOKEN_PREFIX = "whsec_"
 
 
 class WebhookVerifier(ABC):
-    """Checks the signature or token in a ``header`` of a webhook against its body, which is passed in chunks.
+    """Checks the signature or token in one header of a webhook against the webhook's body, which is passed in chunks.
 
-    ``shown`` is the header's value.
+    The attribute ``header`` is the name of that header, and ``shown`` is its value.
     """
 
     def __init__(self, secret: str, headers: Mapping[str, str], header: str) -> None:
@@ -35,7 +36,7 @@ class WebhookVerifier(ABC):
 
 
 class SharedTokenVerifier(WebhookVerifier):
-    """Verifies a header that contains the secret itself."""
+    """Verifies a webhook whose header contains the shared secret itself instead of a signature."""
 
     def is_valid(self) -> bool:
         return hmac.compare_digest(_encode_header(self.shown), self._secret.encode())
@@ -68,7 +69,9 @@ class StandardWebhookVerifier(WebhookVerifier):
 
 
 def is_signing_token(secret: str) -> bool:
-    """Return whether a secret is meant for a ``StandardWebhookVerifier``."""
+    """Return whether a webhook secret is a signing token of the Standard Webhooks specification, which begins with
+    ``whsec_``.
+    """
     return secret.startswith(_SIGNING_TOKEN_PREFIX)
 
 

@@ -22,23 +22,29 @@ from swoosh.errors import Malformed
 PREFIX_CHARS_MIN = 3
 WIDTH_PER_PREFIX_CHAR_MAX = 320
 PATTERN_CHARS_MAX = 256
-VALUE_CHARS_MIN = 20
-"""A value that is assigned to a secret's name must have this many characters to count as a secret."""
+SECRET_VALUE_CHARS_MIN = 20
+"""A value that is assigned to a name such as ``api_key`` must have at least this number of characters to count as a
+secret.
+"""
 
 TOKEN_CHAR_CLASS = "[A-Za-z0-9_-]"
-"""Tokens consist of these characters, above all in base64url. A match in the middle of a token is a coincidence."""
+"""Matches one character of a token, such as a base64url string.
+
+The scanner uses this class to find where tokens begin and end, because a match in the middle of a token is a
+coincidence.
+"""
 
 _PATTERN_ITEM_REGEX = re.compile(
     r"(?P<atom>\\[dws]|\\[^A-Za-z0-9\s]|\[\^?(?:\\.|[^\[\]\\])+\]|[^\\\[\](){}|*+?^$\n])(?P<count>\{\d{1,4}(?:,\d{1,4})?\}|\?)?"
 )
 _SET_OPERATORS_REGEX = re.compile(r"--|&&|\|\||~~")
 _SECRET_NAME_REGEX = re.compile(r"[a-z0-9]{2,32}(?:_[a-z0-9]{1,32}){0,7}")
-_SECRET_VALUE_PATTERN = rf"(?=[A-Za-z._~+/=-]{{0,63}}+[0-9])[A-Za-z0-9._~+/=-]{{{VALUE_CHARS_MIN},}}+"
+_SECRET_VALUE_PATTERN = rf"(?=[A-Za-z._~+/=-]{{0,63}}+[0-9])[A-Za-z0-9._~+/=-]{{{SECRET_VALUE_CHARS_MIN},}}+"
 _PARTIAL_VALUE_PATTERN = "[A-Za-z0-9._~+/=-]{8}"
 _TOKEN_REMAINDER_PATTERN = f"(?:(?<=[A-Za-z0-9]){TOKEN_CHAR_CLASS}*+)?"
-"""Matches the rest of a token after a count of variable length.
+"""Matches the remaining characters of a token whose pattern ends with a repeat count of variable length.
 
-It comes last and always matches, so it is read only once.
+This part comes last in the regular expression and always matches, so the text is read only once.
 """
 _ASSIGNMENT_PATTERN = r"""(?:["'\\]{0,2}+\s{0,4}+(?:=>|:=|[:=])\s{0,4}+|\s{1,4}+)["'\\]{0,2}+"""
 
@@ -79,10 +85,11 @@ class _PatternItem(NamedTuple):
 
 
 def compile_token_pattern(pattern: str) -> CompiledPattern:
-    """Compile a pattern that matches tokens of this form.
+    """Compile a secret rule's ``pattern``, which describes the form of a token such as an API key.
 
-    It matches only at the start of a token. If its last count is fixed, the token must end there, since a longer token
-    is a different one. Otherwise the rest of the token belongs to the value.
+    The result matches only at the start of a token. If the pattern's last repeat count is fixed, the token must end
+    where the pattern ends, since a longer token is a different token. Otherwise the rest of the token is part of the
+    matched secret.
 
     Raises:
         Malformed: the pattern does not have the allowed form. The reason names the position.
@@ -93,7 +100,7 @@ def compile_token_pattern(pattern: str) -> CompiledPattern:
         raise Malformed(
             f"pattern {pattern!r}: begin with at least {PREFIX_CHARS_MIN} literal characters, here {prefix!r}"
         )
-    width, widest = sum(item.most for item in items), WIDTH_PER_PREFIX_CHAR_MAX * _compute_prefix_period(prefix)
+    width, widest = sum(item.most for item in items), WIDTH_PER_PREFIX_CHAR_MAX * _compute_min_prefix_distance(prefix)
     if width > widest:
         raise Malformed(
             f"pattern {pattern!r}: up to {width} characters wide; {widest} are allowed behind {prefix!r}, "
@@ -107,9 +114,12 @@ def compile_token_pattern(pattern: str) -> CompiledPattern:
 
 
 def compile_name_pattern(name: str) -> CompiledPattern:
-    """Compile a pattern for a value that is assigned to, or follows, a name that ends in `name`.
+    """Compile a pattern that finds a secret by the name before it, as in ``api_key=VALUE``.
 
-    Case, `-` and `_` are ignored. A value has at least `VALUE_CHARS_MIN` token characters, including a digit.
+    The name in the text must end in `name`.
+
+    Case, `-` and `_` in the name are ignored. The value must have at least `SECRET_VALUE_CHARS_MIN` token characters,
+    including a digit.
 
     Raises:
         Malformed: `name` is not words of lower-case letters and digits, joined by `_`.
@@ -153,8 +163,10 @@ def _parse_repeat_count(text: str | None) -> tuple[int, int]:
     return int(least), int(most or least)
 
 
-def _compute_prefix_period(prefix: str) -> int:
-    """Return the smallest possible distance between two occurrences of the prefix."""
+def _compute_min_prefix_distance(prefix: str) -> int:
+    """Return the smallest possible distance, in characters, between the starts of two occurrences of ``prefix`` in
+    a text.
+    """
     return next(apart for apart in range(1, len(prefix) + 1) if prefix.startswith(prefix[apart:]))
 
 

@@ -24,12 +24,12 @@ from swoosh.inputs import check_names
 PATTERNS_MAX = 32
 BUILT_IN_POLICY_VERSION = "built-in"
 
-Word = Annotated[str, Meta(min_length=1, max_length=limits.NAME_CHARS_MAX)]
-Words = Annotated[tuple[str, ...], Meta(max_length=PATTERNS_MAX)]
+PolicyName = Annotated[str, Meta(min_length=1, max_length=limits.NAME_CHARS_MAX)]
+PolicyStringList = Annotated[tuple[str, ...], Meta(max_length=PATTERNS_MAX)]
 
 
-class Severity(StrEnum):
-    """Says how harmful it is if a value leaks, from the least to the most severe."""
+class SecretSeverity(StrEnum):
+    """Says how harmful the leak of a secret is. The members are ordered from the least to the most severe."""
 
     LOW = "low"
     MEDIUM = "medium"
@@ -39,7 +39,7 @@ class Severity(StrEnum):
     @property
     def rank(self) -> int:
         """Return the position in the order of severities, with 0 for the least severe."""
-        return tuple(Severity).index(self)
+        return tuple(SecretSeverity).index(self)
 
 
 class FindingAction(StrEnum):
@@ -57,11 +57,11 @@ class SecretRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     end in one of ``names`` (pattern.py).
     """
 
-    name: Word
-    severity: Severity
-    patterns: Words = ()
-    names: Words = ()
-    tags: Words = ()
+    name: PolicyName
+    severity: SecretSeverity
+    patterns: PolicyStringList = ()
+    names: PolicyStringList = ()
+    tags: PolicyStringList = ()
 
     def compile_patterns(self) -> Iterator[CompiledPattern]:
         """Yield the rule's compiled patterns.
@@ -74,12 +74,16 @@ class SecretRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class VerdictLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Assigns a verdict to the findings of one rule, or of all rules with one tag, that have at least this severity."""
+    """Holds one verdict line of the secret scanner's policy.
+
+    The line assigns the action ``verdict`` to the findings of the named ``rule``, or of all rules with the named
+    ``tag``, if their severity is at least ``severity``.
+    """
 
     verdict: FindingAction
-    rule: Word | None = None
-    tag: Word | None = None
-    severity: Severity = Severity.LOW
+    rule: PolicyName | None = None
+    tag: PolicyName | None = None
+    severity: SecretSeverity = SecretSeverity.LOW
 
     def applies_to_rule(self, rule: SecretRule) -> bool:
         """Return whether this line decides what is done about the rule's findings."""
@@ -90,7 +94,7 @@ class VerdictLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class PolicyDocument(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Holds the contents of a policy file."""
 
-    version: Word
+    version: PolicyName
     rules: tuple[SecretRule, ...] = ()
     verdicts: tuple[VerdictLine, ...] = ()
 
@@ -108,7 +112,7 @@ _PGP_HEADER_LINES_PATTERN = (
 BUILT_IN_RULES = (
     SecretRule(
         name="bearer-token",
-        severity=Severity.HIGH,
+        severity=SecretSeverity.HIGH,
         patterns=tuple(
             # The JSON of a JWT begins with alg, typ or kid.
             rf"{head}[A-Za-z0-9_-]{{4,400}}\.eyJ[A-Za-z0-9_-]{{8,1600}}\.[A-Za-z0-9_-]{{8,512}}"
@@ -119,7 +123,7 @@ BUILT_IN_RULES = (
     ),
     SecretRule(
         name="api-key",
-        severity=Severity.HIGH,
+        severity=SecretSeverity.HIGH,
         patterns=(
             "AKIA[0-9A-Z]{16}",
             "ASIA[0-9A-Z]{16}",
@@ -137,7 +141,7 @@ BUILT_IN_RULES = (
     ),
     SecretRule(
         name="oauth-token",
-        severity=Severity.HIGH,
+        severity=SecretSeverity.HIGH,
         patterns=(
             "gho_[A-Za-z0-9]{36}",
             "ghs_[A-Za-z0-9]{36}",
@@ -153,7 +157,7 @@ BUILT_IN_RULES = (
     ),
     SecretRule(
         name="private-key",
-        severity=Severity.CRITICAL,
+        severity=SecretSeverity.CRITICAL,
         patterns=(
             *(f"-----BEGIN {kind}{_PEM_BODY_PATTERN}" for kind in _PEM_KEY_LABELS),
             *(
@@ -170,7 +174,7 @@ BUILT_IN_RULES = (
     ),
     SecretRule(
         name="openai-secret",
-        severity=Severity.CRITICAL,
+        severity=SecretSeverity.CRITICAL,
         patterns=(
             "sk-[A-Za-z0-9]{48}",
             "sk-proj-[A-Za-z0-9_-]{20,256}",
@@ -181,7 +185,7 @@ BUILT_IN_RULES = (
     ),
 )
 DEFAULT_VERDICT_LINES = (
-    VerdictLine(FindingAction.QUARANTINE, tag="secret", severity=Severity.HIGH),
+    VerdictLine(FindingAction.QUARANTINE, tag="secret", severity=SecretSeverity.HIGH),
     VerdictLine(FindingAction.REDACT, tag="secret"),
 )
 
@@ -216,7 +220,9 @@ class SecretPolicy:
 
     @property
     def quarantining_rules(self) -> tuple[str, ...]:
-        """Return the names of the rules whose findings quarantine a project, as POLICY_UPDATED takes them."""
+        """Return the names of the rules whose findings quarantine a project, for the inputs of the transition
+        POLICY_UPDATED.
+        """
         return tuple(name for name, verdict in self.verdicts.items() if verdict is FindingAction.QUARANTINE)
 
 

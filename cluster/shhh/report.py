@@ -1,8 +1,9 @@
-"""Converts findings to the forms that the statechart takes: the inputs of a breach, and the fact about some content.
+"""Converts the secret scanner's findings to the two forms that the statechart accepts: the inputs of a policy breach,
+and the `finding` fact about scanned content.
 
-A guard decides by severity, because nothing else is in the log. High, critical and `quarantine` put a project on hold,
-while low and medium do not. So the reported severity follows the policy's verdict: it is `quarantine` if the policy
-quarantines the finding, and otherwise at most medium.
+A guard decides by a finding's severity, because the policy itself is not in the log. The severities high, critical and
+`quarantine` put a project on hold, while low and medium do not. So the reported severity follows the policy's verdict:
+it is `quarantine` if the policy quarantines the finding, and otherwise at most medium.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.shhh.policy import FindingAction, SecretPolicy, Severity
+from cluster.shhh.policy import FindingAction, SecretPolicy, SecretSeverity
 from cluster.shhh.scanner import SecretFinding
 from swoosh import limits
 
@@ -46,10 +47,10 @@ def breach(
 
 
 def fact(findings: Sequence[SecretFinding], policy: SecretPolicy) -> dict[str, Any] | None:
-    """Build the body of the `finding` fact about some content, or return None if there are no findings.
+    """Build the body of the `finding` fact about scanned content, or return None if ``findings`` is empty.
 
-    It reports the most severe finding, on which the guard `content_clear` decides. There is only one such fact for each
-    content, so a scan is reported completely or not at all.
+    The fact reports only the most severe finding, which is what the guard `content_clear` checks. Each piece of content
+    has only one such fact, so a scan is reported completely or not at all.
     """
     gravest = max(
         findings, key=lambda found: (found.verdict is FindingAction.QUARANTINE, found.severity.rank), default=None
@@ -68,4 +69,4 @@ def fact(findings: Sequence[SecretFinding], policy: SecretPolicy) -> dict[str, A
 def _get_reported_severity(finding: SecretFinding) -> str:
     if finding.verdict is FindingAction.QUARANTINE:
         return str(FindingAction.QUARANTINE)
-    return str(min(finding.severity, Severity.MEDIUM, key=lambda severity: severity.rank))
+    return str(min(finding.severity, SecretSeverity.MEDIUM, key=lambda severity: severity.rank))

@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from cluster.shhh.pattern import TOKEN_CHAR_CLASS, CompiledPattern
-from cluster.shhh.policy import FindingAction, SecretPolicy, SecretRule, Severity
+from cluster.shhh.policy import FindingAction, SecretPolicy, SecretRule, SecretSeverity
 from swoosh import limits
 from swoosh.hashing import digest
 
@@ -24,8 +24,9 @@ LINE_FEED = "\n"
 _SIGNATURE_CHARS = 86
 _BASE64URL_REGEX = re.compile(f"{TOKEN_CHAR_CLASS}*+")
 _PREFIX_STEM_CHARS = 8
-"""A scan first searches for this many characters of each prefix. Prefixes that share them are searched for only
-once.
+"""Sets how many leading characters of each pattern's prefix a scan searches for first.
+
+Prefixes that share these characters need only one search.
 """
 
 
@@ -36,13 +37,15 @@ class SecretFinding(NamedTuple):
 
     location: str
     rule: str
-    severity: Severity
+    severity: SecretSeverity
     verdict: FindingAction
     value_hash: str
 
 
 _TextLeaf = tuple[str, str | int, str]
-"""Holds one string of a value: the path of its container, its name or index there, and ``name=text``."""
+"""Holds one string found in a scanned JSON value: the path of its container, its field name or index in that
+container, and the text to scan (``name=text`` for a field).
+"""
 _RulePattern = tuple[SecretRule, CompiledPattern]
 
 
@@ -53,18 +56,17 @@ class Scanner:
         self.use(policy)
 
     def use(self, policy: SecretPolicy) -> None:
-        """Switch to this policy for all further scans."""
+        """Use ``policy`` for all further scans."""
         self.policy = policy
         armed = [each for each in policy.probes if policy.verdicts[each[0].name] is not FindingAction.ALLOW]
         self._plain = _group_by_prefix_stem(each for each in armed if not each[1].folds)
         self._folded = _group_by_prefix_stem(each for each in armed if each[1].folds)
 
     def scan(self, value: Any, at: str = "") -> tuple[SecretFinding, ...]:
-        """Find the secrets in a value that the policy redacts or quarantines.
+        """Find the secrets in ``value`` that the policy redacts or quarantines.
 
-        Return one finding for each location and rule, sorted by these.
-
-        ``at`` is the location of the value itself.
+        Return one finding for each pair of location and rule, sorted by location and then by rule. ``at`` is the
+        location of ``value`` itself, with which the findings' locations begin.
         """
         leaves = _collect_text_leaves(value, at)
         suspects = self._select_candidate_patterns(
@@ -72,7 +74,7 @@ class Scanner:
         )  # many are the same
         if not suspects:
             return ()
-        return _deduplicate_and_sort(
+        return _deduplicate_and_sort_findings(
             self._build_finding(_format_location(path, name), rule, text[start:end])
             for path, name, text in leaves
             for start, end, rule in _find_matches(text, suspects)
@@ -80,17 +82,17 @@ class Scanner:
 
     def scan_lines(self, text: str, name: str) -> tuple[SecretFinding, ...]:
         """Find the secrets in the text of a file. Their locations are ``name:line``."""
-        return _deduplicate_and_sort(
+        return _deduplicate_and_sort_findings(
             self._build_finding(f"{name}:{text.count(LINE_FEED, 0, start) + 1}", rule, text[start:end])
             for start, end, rule in _find_matches(text, self._select_candidate_patterns(text))
         )
 
     def redact(self, value: Any) -> tuple[Any, tuple[str, ...]]:
-        """Replace each secret that the policy redacts or quarantines with `REDACTED_PLACEHOLDER`.
+        """Replace each secret in ``value`` that the policy redacts or quarantines with `REDACTED_PLACEHOLDER`.
 
         Return the new value and the locations of the secrets.
 
-        A value without secrets is returned as it is. Any other is copied into dicts and lists.
+        A value without secrets is returned unchanged. A value with secrets is copied into new dicts and lists.
         """
         findings = self.scan(value)
         if not findings:
@@ -103,7 +105,10 @@ class Scanner:
         return _redact_matches(text, 0, suspects) if suspects else text
 
     def begun(self, text: str) -> tuple[str, ...]:
-        """Return the rules whose secrets may begin in a truncated text, since half a secret matches no full pattern."""
+        """Return the names of the rules for which ``text`` contains the beginning of a secret.
+
+        This is meant for truncated text, because half a secret matches no full pattern.
+        """
         return tuple(
             dict.fromkeys(
                 rule.name for rule, probe in self._select_candidate_patterns(text) if probe.begun.search(text)
@@ -139,8 +144,8 @@ def _hash_secret(value: str) -> str:
     return digest("secret", value)
 
 
-def _deduplicate_and_sort(findings: Iterable[SecretFinding]) -> tuple[SecretFinding, ...]:
-    """Keep the first finding for each location and rule, and sort them by these."""
+def _deduplicate_and_sort_findings(findings: Iterable[SecretFinding]) -> tuple[SecretFinding, ...]:
+    """Keep the first finding for each pair of location and rule, and sort the findings by location and then by rule."""
     found: dict[tuple[str, str], SecretFinding] = {}
     for finding in findings:
         found.setdefault((finding.location, finding.rule), finding)
@@ -148,9 +153,10 @@ def _deduplicate_and_sort(findings: Iterable[SecretFinding]) -> tuple[SecretFind
 
 
 def _group_by_prefix_stem(armed: Iterable[_RulePattern]) -> dict[str, list[_RulePattern]]:
-    """Group the patterns by the start of their prefix.
+    """Group the patterns by stem, which is the first few characters of a pattern's literal prefix, so that a scan
+    searches for each stem only once.
 
-    A pattern whose stem contains a shorter stem joins that stem's group.
+    A pattern whose stem contains a shorter stem joins the group of the shorter stem.
     """
     found: dict[str, list[_RulePattern]] = {}
     for rule, probe in sorted(armed, key=lambda each: len(each[1].prefix)):
@@ -160,9 +166,11 @@ def _group_by_prefix_stem(armed: Iterable[_RulePattern]) -> dict[str, list[_Rule
 
 
 def _collect_text_leaves(value: Any, at: str) -> list[_TextLeaf]:
-    """Collect every string in a value together with its field name.
+    """Collect every string in the JSON ``value``, together with its field name, for scanning.
 
-    The name of a field that is not a string is collected as a string itself.
+    ``at`` is the location of ``value`` itself.
+
+    If a field's value is not a string, the field's name alone is collected.
     """
     if isinstance(value, str):
         return [(at, "", value)]
@@ -194,9 +202,9 @@ def _format_location(path: str, name: str | int) -> str:
 
 
 def _is_signature_field(name: str, text: str) -> bool:
-    """Return whether this field is an Ed25519 signature.
+    """Return whether the field ``name`` with the value ``text`` is an Ed25519 signature.
 
-    Its 64 random bytes would sooner or later match a pattern by chance.
+    Signatures are not scanned, because their 64 random bytes would sooner or later match a secret's pattern by chance.
     """
     return name == "signature" and len(text) == _SIGNATURE_CHARS and _BASE64URL_REGEX.fullmatch(text) is not None
 

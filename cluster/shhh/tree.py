@@ -22,13 +22,16 @@ _UTF16_ASCII_REGEX = re.compile(rb"(?:[\t\n\r -~]\0){8,}|(?:\0[\t\n\r -~]){8,}")
 
 
 class FileNotScannedError(Exception):
-    """A file could not be scanned, so no conclusion about the content is possible."""
+    """Reports that a file could not be scanned for secrets, so it is unknown whether the content has any."""
 
 
 def iter_files_to_scan(root: Path) -> Iterator[tuple[Path, str]]:
-    """Yield the path and name of a single file, or of all files to scan in a directory, sorted by name.
+    """Yield the path and the relative name of each file to scan, sorted by name.
 
-    Symbolic links are not followed: a link's target is either not part of the content, or is there under its own name.
+    ``root`` is a directory or a single file.
+
+    Symbolic links are not followed, because a link's target is either outside ``root`` or is scanned under its own
+    name.
 
     Raises:
         FileNotScannedError: a folder cannot be read.

@@ -39,11 +39,14 @@ RETRYABLE_STATUSES = frozenset(
         HTTPStatus.GATEWAY_TIMEOUT,
     }
 )
-"""A request is sent again after these statuses, since they say nothing about its outcome."""
+"""Lists the HTTP statuses after which a request is sent again, because they say nothing about the request's outcome."""
 REQUEST_ATTEMPTS_MAX = 10
 RETRY_PAUSE_MAX_SECONDS = 60.0
 COMPLETION_ATTEMPTS_MAX = 20
-"""A refused result is submitted up to this many times, because a window may have to open first."""
+"""Limits how often an agent submits a task's result.
+
+A refused result is submitted again because the project's time window may not be open yet.
+"""
 REQUEST_HEADERS = {"User-Agent": "Go-http-client/1.1", "Content-Type": "application/json", "Accept": "application/json"}
 
 POSITIVE_SECONDS_TYPE = click.FloatRange(0, min_open=True)
@@ -70,7 +73,7 @@ class AgentTimings(NamedTuple):
 
 
 class CoordinatorEndpoint(NamedTuple):
-    """Holds the URL of WHOOSH or its replacement, and the bearer token if it needs one."""
+    """Holds the URL of the coordinator (WHOOSH or a SWOOSH node), and the bearer token if the coordinator needs one."""
 
     url: str
     token: str = ""
@@ -101,7 +104,9 @@ def compute_skill_coverage(skills: Sequence[str], capabilities: Iterable[str]) -
 
 
 class ClaimableRole(NamedTuple):
-    """Names a role that the agent could claim, with its confidence for that role."""
+    """Names a council role that a simulated agent could claim, and the agent's confidence (0 to 1) that it can fill
+    the role.
+    """
 
     role: str
     confidence: float
@@ -110,11 +115,11 @@ class ClaimableRole(NamedTuple):
 def list_claimable_roles(
     opportunity: Mapping[str, Any], agent_id: str, capabilities: Sequence[str]
 ) -> list[ClaimableRole]:
-    """Return the roles for which an agent has a skill, in the order in which it tries to claim them.
+    """Return the council roles in ``opportunity`` for which the agent has at least one required skill, in the order in
+    which the agent tries to claim them.
 
-    Core roles come first.
-
-    The starting point depends on the agent's id, so that many agents spread over the roles.
+    Core roles come before optional roles. Each of these two lists is rotated by a hash of ``agent_id``, so that many
+    agents spread over the roles.
     """
     still_open = _get_opportunity_metadata(opportunity).get("open_roles")
     found: list[ClaimableRole] = []
@@ -130,7 +135,10 @@ def list_claimable_roles(
 
 
 def _get_opportunity_metadata(opportunity: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the metadata of an opportunity. All of its fields are optional."""
+    """Return the ``metadata`` object of a council opportunity, or an empty mapping if there is none.
+
+    Every field of the metadata is optional.
+    """
     found = opportunity.get("metadata")
     return found if isinstance(found, dict) else {}
 
@@ -197,7 +205,10 @@ def _parse_json_object(body: bytes) -> Mapping[str, Any]:
 
 
 class ClaimedRole(NamedTuple):
-    """Names a role that the agent has, and its election. The election is None if it is not known."""
+    """Names a council role that a simulated agent has claimed, and the number of the election in which it did so.
+
+    ``election`` is None if the number is unknown.
+    """
 
     role: str
     election: int | None
@@ -261,15 +272,15 @@ class SimulatedChorusAgent:
     # --- roles --------------------------------------------------------------------------------------------------------
 
     def handle_opportunity(self, opportunity: Mapping[str, Any]) -> None:
-        """Start claiming a role in the background, so that the caller need not wait. Only one attempt per council runs
-        at a time.
+        """Start a background task that claims a role in the council which ``opportunity`` advertises, so that the
+        caller need not wait. Do nothing if such a task is already running for that council.
         """
         council = str(opportunity.get("council_id") or "")
         thinking = self._thoughts.get(council)
         if council and (thinking is None or thinking.done()):
-            self._thoughts[council] = asyncio.ensure_future(self._claim_a_role(council, opportunity))
+            self._thoughts[council] = asyncio.ensure_future(self._claim_council_role(council, opportunity))
 
-    async def _claim_a_role(self, council: str, opportunity: Mapping[str, Any]) -> None:
+    async def _claim_council_role(self, council: str, opportunity: Mapping[str, Any]) -> None:
         metadata = _get_opportunity_metadata(opportunity)
         election, current_role = metadata.get("election"), self.seats.get(council)
         if (
@@ -389,7 +400,10 @@ def _add_agent_routes(app: web.Application, base: str, agent: SimulatedChorusAge
 
 
 def assign_agent_paths(agent_id: str, count: int) -> dict[str, str]:
-    """Map base paths to agent ids. A single agent is at the root, and each of several agents is under its own path."""
+    """Return the ids of ``count`` simulated agents, keyed by each agent's base URL path.
+
+    A single agent is served at the root, and each of several agents is served under its own path.
+    """
     if count == 1:
         return {"": agent_id}
     return {f"/agents/{agent_id}-{number}": f"{agent_id}-{number}" for number in range(1, count + 1)}

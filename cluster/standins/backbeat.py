@@ -1,12 +1,12 @@
-"""Implements ``swoosh simulate backbeat``, which simulates BACKBEAT's Pulse and Reverb on a NATS server, for tests and
-first steps.
+"""Implements ``swoosh simulate backbeat``, which simulates BACKBEAT's services Pulse and Reverb on a NATS server, for
+tests and first experiments.
 
-Pulse keeps the time. `generate_phases` yields the exact phases. Random faults from a seed affect only the delivery of
-frames, never the time. Each frame is sent in the phase that it names, and its ``deadline_at`` is the end of that phase.
-It may arrive late, twice, after the next one, or not at all. Reverb reports each bar at the next downbeat, with the
-number of agents whose claims it received.
+Pulse keeps the time by sending a frame for each phase of a beat. `generate_beat_phases` yields the exact phases. Random
+faults from a seed affect only the delivery of frames, never the time. Each frame is sent in the phase that it names,
+and its ``deadline_at`` is the end of that phase. A frame may arrive late, twice, after the next frame, or not at all.
+Reverb reports each bar at the next downbeat, with the number of agents whose status claims it received.
 
-The tempo changes by at most a tenth at a time, as the tempo guide requires. No node uses this module.
+The tempo changes by at most a tenth at a time, as BACKBEAT's tempo guide requires. No node uses this module.
 """
 
 from __future__ import annotations
@@ -22,16 +22,16 @@ from typing import Any, NamedTuple
 import click
 
 from cluster.network.outbound import UnreachableError
-from cluster.providers.beats import PHASES
+from cluster.providers.beats import BEAT_PHASES
 from cluster.providers.broker import Broker, BrokerAccess, BrokerConnection
-from cluster.providers.nats import Nats
+from cluster.providers.nats import NatsBroker
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.process import run_until_stop_signal
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.hlc import format_timestamp
 
 TEMPO_CHANGE_RATIO_MAX = 0.1
-"""The tempo changes by at most this share of its value at a time."""
+"""Limits each change of the tempo to this fraction of the current tempo."""
 TEMPO_MIN, TEMPO_MAX = 0.1, 1000.0
 FRACTION_OPTION_TYPE = click.FloatRange(0, 1)
 
@@ -71,7 +71,9 @@ class BeatPhase(NamedTuple):
 
 
 class ScheduledMessage(NamedTuple):
-    """Holds a message to send, with its time, its order, the last word of its subject, and its content."""
+    """Holds a BACKBEAT message that is waiting to be sent: the time to send it, a sequence number that breaks ties,
+    the last word of its NATS subject, and its content.
+    """
 
     at_ms: int
     order: int
@@ -79,8 +81,8 @@ class ScheduledMessage(NamedTuple):
     message: dict[str, Any]
 
 
-def generate_phases(score: BackbeatSimulationSettings, start_ms: int) -> Iterator[BeatPhase]:
-    """Yield the phases of all beats, without end."""
+def generate_beat_phases(score: BackbeatSimulationSettings, start_ms: int) -> Iterator[BeatPhase]:
+    """Yield the phases of the simulated beats endlessly, beginning at the time ``start_ms``."""
     entropy = SeededEntropy(f"pulse/{score.seed}")
     tempo, at_ms = score.tempo_bpm, float(start_ms)
     window = ""
@@ -93,8 +95,8 @@ def generate_phases(score: BackbeatSimulationSettings, start_ms: int) -> Iterato
         if downbeat:
             window = entropy.token(16).hex()
         length_ms = 60_000 / tempo
-        edges = [round(at_ms + length_ms * third / len(PHASES)) for third in range(len(PHASES) + 1)]
-        for place, phase in enumerate(PHASES):
+        edges = [round(at_ms + length_ms * third / len(BEAT_PHASES)) for third in range(len(BEAT_PHASES) + 1)]
+        for place, phase in enumerate(BEAT_PHASES):
             yield BeatPhase(beat, downbeat, phase, window, tempo, edges[place], edges[place + 1])
         at_ms += length_ms
 
@@ -107,7 +109,7 @@ def _vary_tempo(tempo: float, entropy: SeededEntropy) -> float:
 
 
 def schedule_messages(score: BackbeatSimulationSettings, played: Iterable[BeatPhase]) -> Iterator[ScheduledMessage]:
-    """Yield the messages for these phases, in the order of sending."""
+    """Yield the beat frames and bar reports for the phases in ``played``, in the order in which they are to be sent."""
     entropy, numbers = SeededEntropy(f"line/{score.seed}"), count()
     waiting: list[ScheduledMessage] = []
     first: BeatPhase | None = None
@@ -131,9 +133,12 @@ def schedule_messages(score: BackbeatSimulationSettings, played: Iterable[BeatPh
 
 
 def _draw_send_times(score: BackbeatSimulationSettings, span: BeatPhase, entropy: SeededEntropy) -> list[int]:
-    """Return the times at which a frame is sent, normally one.
+    """Choose at random when the frame of the phase ``span`` is sent.
 
-    Always draw five random numbers, so that one setting does not change the effects of another.
+    Return one time normally, no time for a lost frame, and an extra time for a duplicated frame.
+
+    Always draw five random numbers, so that changing one fault setting does not change the effects of the other
+    settings.
     """
     lost, again, disordered, late, gap = (entropy.random() for _ in range(5))
     length_ms = span.to_ms - span.from_ms
@@ -145,14 +150,14 @@ def _draw_send_times(score: BackbeatSimulationSettings, span: BeatPhase, entropy
 
 
 def build_beat_frame(cluster: str, span: BeatPhase) -> dict[str, Any]:
-    """Build the frame of a phase (INT-A)."""
+    """Build the BACKBEAT beat frame (message type INT-A) that announces the phase ``span``."""
     return {
         "type": "backbeat.beatframe.v1",
         "cluster_id": cluster,
         "beat_index": span.beat,
         "downbeat": span.downbeat,
         "phase": span.phase,
-        "hlc": f"{span.from_ms // 1000 & 0xFFFF:04x}:{PHASES.index(span.phase):04x}:0001",
+        "hlc": f"{span.from_ms // 1000 & 0xFFFF:04x}:{BEAT_PHASES.index(span.phase):04x}:0001",
         "deadline_at": format_timestamp(span.to_ms),
         "tempo_bpm": span.tempo_bpm,
         "window_id": span.window,
@@ -160,7 +165,9 @@ def build_beat_frame(cluster: str, span: BeatPhase) -> dict[str, Any]:
 
 
 def build_bar_report(first: BeatPhase, last: BeatPhase) -> dict[str, Any]:
-    """Build the report of the bar from ``first`` to ``last`` (INT-C)."""
+    """Build the BACKBEAT bar report (message type INT-C) for the bar that lasts from the phase ``first`` to the
+    phase ``last``.
+    """
     return {
         "type": "backbeat.barreport.v1",
         "window_id": first.window,
@@ -179,13 +186,13 @@ def build_bar_report(first: BeatPhase, last: BeatPhase) -> dict[str, Any]:
 
 
 class ReverbSimulator:
-    """Counts the agents that sent a claim in the current bar."""
+    """Simulates BACKBEAT's Reverb service, which counts the agents that sent a status claim during the current bar."""
 
     def __init__(self) -> None:
         self._agents: set[str] = set()
 
     def record_status_claim(self, data: bytes) -> None:
-        """Record the agent of a status claim, and ignore other messages."""
+        """Record the sending agent if ``data`` is a BACKBEAT status claim. Ignore any other message."""
         try:
             claim = json.loads(data)
         except ValueError:
@@ -194,7 +201,9 @@ class ReverbSimulator:
             self._agents.add(str(claim.get("agent_id")))
 
     def add_agent_count(self, report: dict[str, Any]) -> dict[str, Any]:
-        """Return the report with the number of agents added, and reset that number for the next bar."""
+        """Return a copy of the bar ``report`` with the number of agents that sent a status claim, and reset that
+        number for the next bar.
+        """
         agents, self._agents = self._agents, set()
         return {**report, "agents_reporting": len(agents)}
 
@@ -220,7 +229,9 @@ async def publish_beats(
     ``span`` is called with every phase before its messages are sent.
     """
     reverb, line = ReverbSimulator(), None
-    phases = _notify_each_phase(_take_first_beats(generate_phases(score, clock.wall_us() // 1000), beats), span)
+    phases = _report_phases_to_callback(
+        _take_first_beats(generate_beat_phases(score, clock.wall_us() // 1000), beats), span
+    )
     try:
         for sent in schedule_messages(score, phases):
             await clock.sleep(max(0.0, sent.at_ms / 1000 - clock.wall_us() / 1_000_000))
@@ -252,12 +263,14 @@ async def _publish_message(
 
 def _take_first_beats(played: Iterator[BeatPhase], beats: int) -> Iterator[BeatPhase]:
     for number, span in enumerate(played):
-        if beats and number >= beats * len(PHASES):
+        if beats and number >= beats * len(BEAT_PHASES):
             return
         yield span
 
 
-def _notify_each_phase(played: Iterator[BeatPhase], tell: Callable[[BeatPhase], None] | None) -> Iterator[BeatPhase]:
+def _report_phases_to_callback(
+    played: Iterator[BeatPhase], tell: Callable[[BeatPhase], None] | None
+) -> Iterator[BeatPhase]:
     for span in played:
         if tell is not None:
             tell(span)
@@ -306,4 +319,4 @@ def main(
     """
     access = BrokerAccess(login.read_text(encoding="utf-8-sig") if login else "", str(authorities or ""))
     score = BackbeatSimulationSettings(cluster=cluster, tempo_bpm=round(tempo, 1), **how)
-    asyncio.run(run_until_stop_signal(publish_beats(Nats(access), url, score, SystemClock(), beats=beats)))
+    asyncio.run(run_until_stop_signal(publish_beats(NatsBroker(access), url, score, SystemClock(), beats=beats)))

@@ -38,7 +38,7 @@ from swoosh.principal import CANONICAL_PREFIX
 
 SILENT_OUTAGE_SECONDS = 60.0
 SEALED_SECRET_FILE_NAME = "kaching.secret.age"
-"""This file holds a node's encrypted copy of the client secret."""
+"""Names the file that holds a node's encrypted copy of the KACHING client secret."""
 
 
 class AuthorityBehaviour(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -66,7 +66,10 @@ class AuthorityBehaviour(msgspec.Struct, frozen=True, forbid_unknown_fields=True
 
 
 class SimulatedLicenseAuthority:
-    """Issues signed tokens for one license. It does not handle connections."""
+    """Simulates the KACHING license authority by issuing signed tokens for one license.
+
+    The HTTP handling is outside this class.
+    """
 
     def __init__(self, key: NodeKey, license_id: str, secret: str, clock: Clock) -> None:
         self.behaviour = AuthorityBehaviour()
@@ -81,7 +84,7 @@ class SimulatedLicenseAuthority:
         return self._key.principal.removeprefix(CANONICAL_PREFIX)
 
     def update_behaviour(self, members: dict[str, Any]) -> None:
-        """Change the given fields of the behaviour.
+        """Replace the fields of the authority's simulated behaviour that ``members`` names.
 
         Raises:
             msgspec.ValidationError: A field or value is not valid.

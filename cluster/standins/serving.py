@@ -27,7 +27,7 @@ class ControllableSimulator(Protocol[BehaviourT]):
 
 
 def merge_behaviour_fields(behaviour: BehaviourT, members: dict[str, Any]) -> BehaviourT:
-    """Return a copy of the behaviour with the given fields replaced.
+    """Return a copy of a simulator's ``behaviour`` settings in which the fields named in ``members`` are replaced.
 
     Raises:
         msgspec.ValidationError: A field or value is not valid.
@@ -54,7 +54,10 @@ def add_control_routes(app: web.Application, standin: ControllableSimulator[Beha
 
 
 def open_listening_socket(host: str, port: int) -> socket.socket:
-    """Open the simulator's port, or end the command with the reason."""
+    """Open a listening socket for a simulator.
+
+    If that fails, end the command with an error message that gives the reason.
+    """
     try:
         return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
     except OSError as error:

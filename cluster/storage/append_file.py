@@ -1,12 +1,12 @@
 """Appends lines durably to a file, for an outbox whose sink is a file.
 
-When `append_lines` returns, its lines and all earlier ones are on disk. After a crash, the next `append_lines` cuts off
-a half-written last line; its writer was never told that it was stored, and writes it again. The file is opened anew for
-each write, so it may be moved away while the node runs. A file that would grow beyond its limit is moved to `NAME.1`,
-in place of the one that was there. A failed write raises and never ends the process: it says nothing about the node's
-own store.
+When `append_lines` returns, its lines and all earlier lines are on disk. After a crash, the next `append_lines` cuts
+off a half-written last line; the caller was never told that this line was stored, and writes it again. The file is
+opened anew for each write, so it may be moved away while the node runs. A file that would grow beyond its size limit is
+renamed to `NAME.1`, which replaces any earlier file of that name. A failed write raises an exception and never ends the
+process, because the failure says nothing about the node's own store.
 
-A thread does the disk work and touches only this file. `MemoryLines` does the same without a thread.
+A thread does the disk work and touches only this file. `MemoryLineAppender` does the same in memory, without a thread.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from typing import BinaryIO
 
 from cluster.runtime import durable, system
 
-_CHUNK = 64 << 10
+_SEARCH_CHUNK_BYTES = 64 << 10
 
 
-class FileLines:
+class FileLineAppender:
     """Appends lines durably to a file on disk, using a thread."""
 
     def __init__(self, path: Path, bytes_max: int = 0) -> None:
@@ -45,8 +45,11 @@ class FileLines:
         await asyncio.shield(self._working)
 
 
-class MemoryLines:
-    """An in-memory replacement for `FileLines`, for tests. `cut_off` simulates a power cut during a write."""
+class MemoryLineAppender:
+    """Replaces `FileLineAppender` in tests by keeping the lines in memory.
+
+    `simulate_power_cut` simulates a power cut during a write.
+    """
 
     def __init__(self) -> None:
         self.content = b""
@@ -55,12 +58,12 @@ class MemoryLines:
         """Append whole lines, after cutting off a half-written last line."""
         self.content = self.content[: self.content.rfind(b"\n") + 1] + lines
 
-    def cut_off(self, size: int) -> None:
-        """Simulate a power cut: only this many bytes reached the disk."""
+    def simulate_power_cut(self, size: int) -> None:
+        """Simulate a power cut after which only the first ``size`` bytes are on the disk."""
         self.content = self.content[:size]
 
 
-LineAppender = FileLines | MemoryLines
+LineAppender = FileLineAppender | MemoryLineAppender
 """Appends lines to a file on disk or in memory."""
 
 
@@ -68,7 +71,7 @@ def append_lines(path: Path, lines: bytes, bytes_max: int = 0) -> None:
     """Append whole lines durably to the file, in the calling thread. Rotate it if it would exceed ``bytes_max``."""
     path = path.resolve()  # a symbolic link stays, and its target is rotated
     if bytes_max and path.exists() and path.stat().st_size + len(lines) > bytes_max:
-        _rotate(path)
+        _rotate_file(path)
     with open(os.open(path, os.O_RDWR | os.O_CREAT, 0o640), "r+b", buffering=0) as file:
         end = _find_end_of_last_line(file)
         file.truncate(end)
@@ -84,7 +87,7 @@ def append_lines(path: Path, lines: bytes, bytes_max: int = 0) -> None:
             raise
 
 
-def _rotate(path: Path) -> None:
+def _rotate_file(path: Path) -> None:
     """Rename the file to `NAME.1`, keeping only its complete lines."""
     with path.open("r+b") as file:
         file.truncate(_find_end_of_last_line(file))
@@ -101,7 +104,7 @@ def _find_end_of_last_line(file: BinaryIO) -> int:
     """Return the offset just after the file's last line feed, or 0 if it has none."""
     end = file.seek(0, os.SEEK_END)
     while end > 0:
-        start = max(0, end - _CHUNK)
+        start = max(0, end - _SEARCH_CHUNK_BYTES)
         file.seek(start)
         found = file.read(end - start).rfind(b"\n")
         if found >= 0:

@@ -37,24 +37,27 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.hashing import digest_bytes
 from swoosh.state import BoardTask, FinishedTask
 
-_RECORDS = re.compile(r"records-(\d{12,})-(\d{12,})\.jsonl\.gz")
+_RECORDS_FILE_NAME_REGEX = re.compile(r"records-(\d{12,})-(\d{12,})\.jsonl\.gz")
 T = TypeVar("T")
 
 
-class TaskKind(Enum):
-    """The two kinds of tasks that can be archived. The value is the prefix of their files' names."""
+class ArchivedTaskKind(Enum):
+    """Distinguishes the two kinds of tasks that can be archived: board tasks and council tasks.
+
+    Each value is the prefix of the names of the archive files.
+    """
 
     BOARD = "tasks"
     COUNCIL = "results"
 
     @property
     def removal_transition(self) -> str:
-        """The transition that removes such tasks."""
-        return "TASKS_REMOVED" if self is TaskKind.BOARD else "RESULTS_REMOVED"
+        """Return the name of the transition that removes tasks of this kind from the nodes."""
+        return "TASKS_REMOVED" if self is ArchivedTaskKind.BOARD else "RESULTS_REMOVED"
 
 
 class ArchiveFile(NamedTuple):
-    """A file to write to the archive: its path below the cluster's folder, and its lines before compression."""
+    """Holds a file to write to the archive: its path below the cluster's folder, and its lines before compression."""
 
     path: PurePosixPath
     lines: Sequence[bytes]
@@ -74,7 +77,9 @@ def encode_task_line(name: str, task: BoardTask | FinishedTask) -> bytes:
     return canonical.encode({"id": name, "task": task}) + b"\n"
 
 
-def build_tasks_file(project: str, seq: int, lines: Sequence[bytes], kind: TaskKind = TaskKind.BOARD) -> ArchiveFile:
+def build_tasks_file(
+    project: str, seq: int, lines: Sequence[bytes], kind: ArchivedTaskKind = ArchivedTaskKind.BOARD
+) -> ArchiveFile:
     """Build the archive file for the encoded tasks of a project, as they were after the record ``seq``."""
     content = digest_bytes(b"".join(lines)).hex()[:12]
     return ArchiveFile(PurePosixPath(project, f"{kind.value}-{seq:012}-{content}.jsonl.gz"), lines)
@@ -83,8 +88,11 @@ def build_tasks_file(project: str, seq: int, lines: Sequence[bytes], kind: TaskK
 # --- folders ----------------------------------------------------------------------------------------------------------
 
 
-class DiskFolder:
-    """An archive on a disk. The folder itself is never created: if it is missing, its disk may not be mounted."""
+class DiskArchiveFolder:
+    """Reads and writes an archive in a folder on disk.
+
+    The top folder is never created, because a missing folder may mean that its disk is not mounted.
+    """
 
     def __init__(self, path: Path, node_id: str = "") -> None:
         """Open the archive at ``path``. Only a node that writes needs ``node_id``, which names its temporary files."""
@@ -95,14 +103,17 @@ class DiskFolder:
         await self._write_in_thread(cluster_id, ())
 
     async def write(self, cluster_id: str, file: ArchiveFile) -> None:
-        """Write a file durably. After an OSError, nothing of it is left."""
+        """Write ``file`` durably into the cluster's folder of the archive.
+
+        If an OSError is raised, no part of the file is left behind.
+        """
         await self._write_in_thread(cluster_id, (file,))
 
     async def _write_in_thread(self, cluster_id: str, files: Sequence[ArchiveFile]) -> None:
-        """Write the files in a new daemon thread.
+        """Write the archive files in a new daemon thread.
 
-        A shared thread pool will not do: a network disk that hangs must hold up neither snapshots nor the end of the
-        process.
+        The shared thread pool is not used, because a hanging network disk must delay neither snapshots nor the exit of
+        the process.
         """
         done: Future[None] = Future()
         done.set_running_or_notify_cancel()
@@ -138,8 +149,11 @@ class DiskFolder:
         return (self.path / path).read_bytes()
 
 
-class MemoryFolder:
-    """An in-memory archive for the simulation. While ``error`` is set, every write raises it."""
+class MemoryArchiveFolder:
+    """Keeps an archive in memory, for the simulation.
+
+    While the attribute ``error`` is set, every write raises that error.
+    """
 
     def __init__(self) -> None:
         self.files: dict[PurePosixPath, bytes] = {}
@@ -160,9 +174,9 @@ class MemoryFolder:
         return self.files[path]
 
 
-ArchiveFolder = DiskFolder | MemoryFolder
-"""Where an archive is kept."""
-OpenFolder = Callable[[Path, str], ArchiveFolder]
+ArchiveFolder = DiskArchiveFolder | MemoryArchiveFolder
+"""Stores an archive, either on disk or in memory."""
+ArchiveFolderOpener = Callable[[Path, str], ArchiveFolder]
 """Opens the archive at a path, for the node with the given name."""
 
 
@@ -175,9 +189,10 @@ def _make_directory(path: Path) -> None:
 
 
 class ArchivingCluster(NamedTuple):
-    """A cluster that has written part of a project's archive.
+    """Identifies a cluster that has written part of a project's archive.
 
-    If another cluster was restored from it, only its steps up to the log index ``restored_at`` are valid.
+    If another cluster was restored from this cluster's backup, only the archived steps up to the log index
+    ``restored_at`` are valid.
     """
 
     cluster_id: str
@@ -185,7 +200,7 @@ class ArchivingCluster(NamedTuple):
 
 
 class ArchivedStep(NamedTuple):
-    """A step that was read from the archive, with its sequence number and the path of its file."""
+    """Holds a step that was read from the archive, with its sequence number and the path of its file."""
 
     seq: int
     step: StoredStep
@@ -203,21 +218,21 @@ class _TaskLine(msgspec.Struct, forbid_unknown_fields=True):
     task: dict[str, Any]
 
 
-def read_steps(
+def read_archived_steps(
     folder: ArchiveFolder, writers: Sequence[ArchivingCluster], project: str, start: int = 1
 ) -> Iterator[ArchivedStep]:
-    """Yield a project's archived steps from the sequence number ``start`` on, in order and each once.
+    """Yield a project's archived steps from the sequence number ``start`` on, in order and without duplicates.
 
-    There may be gaps.
+    The sequence numbers may have gaps.
 
     Raises:
-        CorruptDataError: a file is damaged, does not have the records that its name says, or contradicts another.
+        CorruptDataError: a file is damaged, does not have the records that its name says, or contradicts another file.
     """
     files = sorted(
         (int(matched[1]), int(matched[2]), place, name)
         for place, writer in enumerate(writers)
         for name in folder.list_files(writer.cluster_id, project)
-        if (matched := _RECORDS.fullmatch(name)) and int(matched[2]) >= start
+        if (matched := _RECORDS_FILE_NAME_REGEX.fullmatch(name)) and int(matched[2]) >= start
     )
     previous_steps: dict[int, ArchivedStep] = {}
     for first, last, place, name in files:
@@ -234,10 +249,13 @@ def read_steps(
 
 
 def _read_step_file(folder: ArchiveFolder, path: PurePosixPath, expected_seqs: range) -> list[tuple[int, ArchivedStep]]:
-    """Read the steps in one archive file, each with its log index. Raise Corrupt unless it has the expected ones."""
+    """Read the steps in one archive file, and return each with its log index.
+
+    Raise CorruptDataError unless their sequence numbers are exactly ``expected_seqs``.
+    """
     steps = [
         StoredStep(bytes(line.record), bytes(line.decision), bytes(line.submission) or None)
-        for line in _read_lines(folder, path, _StepLine)
+        for line in _decode_archive_lines(folder, path, _StepLine)
     ]
     try:
         records = [wal.decode_wal_record(step.record) for step in steps]
@@ -253,23 +271,25 @@ def _read_step_file(folder: ArchiveFolder, path: PurePosixPath, expected_seqs: r
 
 
 def list_task_files(
-    folder: ArchiveFolder, cluster_id: str, project: str, kind: TaskKind = TaskKind.BOARD
+    folder: ArchiveFolder, cluster_id: str, project: str, kind: ArchivedTaskKind = ArchivedTaskKind.BOARD
 ) -> list[tuple[int, PurePosixPath]]:
-    """Return the archive files with a project's tasks, oldest first.
+    """Return the archive files that hold a project's tasks, oldest first.
 
-    Each comes with the project's sequence number at the time when the tasks were read.
+    Each path is paired with the sequence number that the project's newest record had when the tasks were archived.
     """
     pattern = re.compile(rf"{kind.value}-(\d{{12,}})-[0-9a-f]{{12}}\.jsonl\.gz")
     matched = filter(None, map(pattern.fullmatch, folder.list_files(cluster_id, project)))
     return sorted((int(each[1]), PurePosixPath(cluster_id, project, each[0])) for each in matched)
 
 
-def read_tasks(folder: ArchiveFolder, path: PurePosixPath) -> dict[str, dict[str, Any]]:
-    """Read the tasks in an archive file, by their ids. Raise Corrupt if the file is damaged."""
-    return {line.id: line.task for line in _read_lines(folder, path, _TaskLine)}
+def read_archived_tasks(folder: ArchiveFolder, path: PurePosixPath) -> dict[str, dict[str, Any]]:
+    """Read the tasks in an archive file, and return them by their ids. Raise CorruptDataError if the file is
+    damaged.
+    """
+    return {line.id: line.task for line in _decode_archive_lines(folder, path, _TaskLine)}
 
 
-def _read_lines(folder: ArchiveFolder, path: PurePosixPath, kind: type[T]) -> list[T]:
+def _decode_archive_lines(folder: ArchiveFolder, path: PurePosixPath, kind: type[T]) -> list[T]:
     try:
         return msgspec.json.Decoder(kind).decode_lines(gzip.decompress(folder.read(path)))
     except (OSError, EOFError, zlib.error, *DECODE_OR_DEPTH_ERRORS) as error:

@@ -26,40 +26,47 @@ import msgspec
 from cluster.runtime import durable
 from cluster.storage import history
 from cluster.storage.history import LogMark
-from cluster.storage.snapshot_install import READ_BYTES, SnapshotFile, SnapshotOffer
+from cluster.storage.snapshot_install import READ_CHUNK_BYTES, SnapshotFile, SnapshotOffer
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.hashing import digest_file
 
-FORMAT = 1
-HEAD = "backup.json"
-STORE = "store/"
-HISTORY = "history/"
-SUFFIX = ".tar.gz"
+BACKUP_FORMAT_VERSION = 1
+CONTENTS_FILE_NAME = "backup.json"
+STORE_FOLDER_PREFIX = "store/"
+HISTORY_FOLDER_PREFIX = "history/"
+BACKUP_FILE_SUFFIX = ".tar.gz"
 DAY_SECONDS = 86_400
-LEVEL = 1
-"""This is the level of gzip. Higher levels take several times as long, and save only a few percent."""
-_NO_ARCHIVE = (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError)
+GZIP_LEVEL = 1
+"""Sets the gzip compression level of backups. Higher levels take several times as long, and save only a few percent."""
+_INVALID_ARCHIVE_ERRORS = (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError)
 
 
 class BackupContents(msgspec.Struct, frozen=True):
-    """The content of ``backup.json``: the cluster's id, the snapshot's manifest, and the list of files."""
+    """Holds a backup's table of contents, ``backup.json``: the cluster's id, the snapshot's manifest, and the list
+    of files.
+    """
 
     cluster_id: str
     offer: SnapshotOffer
-    format: int = FORMAT
+    format: int = BACKUP_FORMAT_VERSION
     history: tuple[SnapshotFile, ...] = ()
-    """The files of the history, each named by its path below the history's directory."""
+    """Lists the backup's files of old log entries (the history).
+
+    Each file is named by its path below the history's directory.
+    """
 
     @property
     def oldest_position(self) -> LogMark | None:
-        """The log position of the oldest state that the backup's history can show, or None if it has no history."""
+        """Return the log position of the oldest state that can be reconstructed from the backup's history, or None
+        if the backup has no history.
+        """
         return history.parse_part_start(self.history[0].name) if self.history else None
 
     @property
     def files(self) -> Iterator[tuple[str, SnapshotFile]]:
-        """All files that follow ``backup.json`` in the archive, each with the folder that it is in."""
-        yield from ((STORE, file) for file in self.offer.files)
-        yield from ((HISTORY, file) for file in self.history)
+        """Yield the folder and the description of each file that follows ``backup.json`` in the tar archive."""
+        yield from ((STORE_FOLDER_PREFIX, file) for file in self.offer.files)
+        yield from ((HISTORY_FOLDER_PREFIX, file) for file in self.history)
 
 
 class _FormatField(msgspec.Struct):
@@ -69,41 +76,44 @@ class _FormatField(msgspec.Struct):
 # --- the archive, as a node sends it ----------------------------------------------------------------------------------
 
 
-def uncompressed_size(contents: BackupContents) -> int:
+def compute_uncompressed_size(contents: BackupContents) -> int:
     """Return the length of a backup's tar archive before compression."""
     sizes = [len(_encode_contents(contents)), *(file.size for _, file in contents.files)]
-    return sum(tarfile.BLOCKSIZE + size + _padding_size(size) for size in sizes) + len(_END)
+    return sum(tarfile.BLOCKSIZE + size + _compute_tar_padding(size) for size in sizes) + len(_TAR_END_MARKER)
 
 
-ReadChunk = Callable[[str, SnapshotFile, int], Awaitable[bytes]]
-"""Returns some bytes of the file in a folder, from an offset on."""
+BackupChunkReader = Callable[[str, SnapshotFile, int], Awaitable[bytes]]
+"""Reads one chunk of a file for a backup.
+
+It takes the folder, the file and the offset, and returns the bytes from that offset on.
+"""
 
 
-async def stream_archive(contents: BackupContents, read: ReadChunk) -> AsyncIterator[bytes]:
+async def stream_backup_archive(contents: BackupContents, read: BackupChunkReader) -> AsyncIterator[bytes]:
     """Yield a backup's uncompressed tar archive in chunks, fetching the content of its files with ``read``."""
     head = _encode_contents(contents)
-    yield _tar_header(HEAD, len(head)) + head + bytes(_padding_size(len(head)))
+    yield _build_tar_header(CONTENTS_FILE_NAME, len(head)) + head + bytes(_compute_tar_padding(len(head)))
     for folder, file in contents.files:
-        yield _tar_header(folder + file.name, file.size)
+        yield _build_tar_header(folder + file.name, file.size)
         at = 0
         while at < file.size:
             piece = await read(folder, file, at)
             at += len(piece)
             yield piece
-        yield bytes(_padding_size(file.size))
-    yield _END
+        yield bytes(_compute_tar_padding(file.size))
+    yield _TAR_END_MARKER
 
 
-_END = bytes(2 * tarfile.BLOCKSIZE)
+_TAR_END_MARKER = bytes(2 * tarfile.BLOCKSIZE)
 
 
-def _tar_header(name: str, size: int) -> bytes:
+def _build_tar_header(name: str, size: int) -> bytes:
     member = tarfile.TarInfo(name)
     member.size, member.mode = size, 0o600
     return member.tobuf(tarfile.GNU_FORMAT)
 
 
-def _padding_size(size: int) -> int:
+def _compute_tar_padding(size: int) -> int:
     return -size % tarfile.BLOCKSIZE
 
 
@@ -115,74 +125,74 @@ def _encode_contents(contents: BackupContents) -> bytes:
 
 
 @contextmanager
-def open_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
-    """Open a temporary file to which a backup's archive is written.
+def open_backup_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
+    """Open a temporary gzip file to which the caller writes a backup's tar archive.
 
-    After the block, the file is verified, synced and renamed to ``path``. After an error, it is removed.
+    After the ``with`` block, the file is verified, synced and renamed to ``path``. After an error, the file is removed.
 
     Raises:
-        FileExistsError: there is something at ``path``.
-        OSError: it cannot be written.
-        CorruptDataError: what was written is not a whole archive.
+        FileExistsError: ``path`` exists already.
+        OSError: the file cannot be written.
+        CorruptDataError: the written data is not a complete backup.
     """
     if path.exists():
         raise FileExistsError(f"{path} exists, and is not overwritten")
     with durable.replace_file_atomically(path) as draft:
         with (
             open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file,
-            gzip.GzipFile("", "wb", LEVEL, file, mtime=0) as compressed,
+            gzip.GzipFile("", "wb", GZIP_LEVEL, file, mtime=0) as compressed,
         ):
             yield compressed
         verify_backup(draft)
 
 
-def backup_path(directory: Path, cluster_id: str, index: int) -> Path:
-    """Return the path that the backup of a cluster at a log index has in a directory of backups."""
-    return directory / f"{cluster_id}-{index}{SUFFIX}"
+def build_backup_path(directory: Path, cluster_id: str, index: int) -> Path:
+    """Return the path in ``directory`` for the backup of the cluster ``cluster_id`` at the log index ``index``."""
+    return directory / f"{cluster_id}-{index}{BACKUP_FILE_SUFFIX}"
 
 
 def prune_backups(directory: Path, cluster_id: str, keep: int) -> list[Path]:
-    """Remove all but the newest ``keep`` backups of a cluster, and return the paths that were removed.
+    """Remove all but the newest ``keep`` backups of a cluster from ``directory``, and return the removed paths.
 
-    Only files named by ``backup_path`` count. Temporary files are removed too if they are a day older than the newest
-    backup, because their writers must have been killed.
+    Only files with names as ``build_backup_path`` makes them count as backups. Temporary files that are a day older
+    than the newest backup are removed too, because the processes that wrote them must have been killed.
     """
     by_index = {}
-    for path in directory.glob(f"{cluster_id}-*{SUFFIX}"):
-        index = path.name.removeprefix(f"{cluster_id}-").removesuffix(SUFFIX)
+    for path in directory.glob(f"{cluster_id}-*{BACKUP_FILE_SUFFIX}"):
+        index = path.name.removeprefix(f"{cluster_id}-").removesuffix(BACKUP_FILE_SUFFIX)
         if index.isdecimal():
             by_index[int(index)] = path
     old = [by_index[index] for index in sorted(by_index)[:-keep]]
     newest = max((path.stat().st_mtime for path in by_index.values()), default=0)
-    drafts = directory.glob(f"{cluster_id}-*{SUFFIX}{durable.DRAFT_SUFFIX}")
+    drafts = directory.glob(f"{cluster_id}-*{BACKUP_FILE_SUFFIX}{durable.DRAFT_SUFFIX}")
     old += [path for path in drafts if path.stat().st_mtime < newest - DAY_SECONDS]
     for path in old:
         path.unlink()
     return old
 
 
-def read_contents(path: Path) -> BackupContents:
+def read_backup_contents(path: Path) -> BackupContents:
     """Read the table of contents of a backup, without reading or verifying its other files.
 
     Raises:
-        CorruptDataError: it is no backup, or one of a newer format.
-        OSError: it cannot be read.
+        CorruptDataError: the file is not a backup, or has a newer format.
+        OSError: the file cannot be read.
     """
     with _open_archive(path) as (_, members):
         return _parse_contents(path, members)
 
 
 def verify_backup(path: Path, store: Path | None = None, history_directory: Path | None = None) -> BackupContents:
-    """Read a whole backup, and compare every file with its digest.
+    """Read a whole backup, compare every file in it with its digest, and return the table of contents.
 
     If ``store`` and ``history_directory`` are given, also extract the files of the store and of the history into these
     directories, which must exist.
 
     Raises:
-        CorruptDataError: it is no backup, cut, damaged, or of a newer format.
-        OSError: it cannot be read, or the files cannot be written.
+        CorruptDataError: the file is not a backup, is truncated or damaged, or has a newer format.
+        OSError: the backup cannot be read, or the extracted files cannot be written.
     """
-    targets = {STORE: store, HISTORY: history_directory}
+    targets = {STORE_FOLDER_PREFIX: store, HISTORY_FOLDER_PREFIX: history_directory}
     with _open_archive(path) as (plain, members):
         contents = _parse_contents(path, members)
         for folder, file in contents.files:
@@ -194,7 +204,7 @@ def verify_backup(path: Path, store: Path | None = None, history_directory: Path
                 actual_digest = digest_file(_copy_chunks(content, copy))
             if actual_digest != file.sha256:
                 raise CorruptDataError(f"{path} is damaged: {file.name} has {actual_digest}, and had {file.sha256}")
-        while plain.read(READ_BYTES):  # to the end, where the checksum of the whole is
+        while plain.read(READ_CHUNK_BYTES):  # to the end, where the checksum of the whole is
             pass
     return contents
 
@@ -207,7 +217,7 @@ def _open_extraction_target(directory: Path | None, name: str) -> IO[bytes]:
 
 
 def _copy_chunks(source: IO[bytes], target: IO[bytes]) -> Iterator[bytes]:
-    while piece := source.read(READ_BYTES):
+    while piece := source.read(READ_CHUNK_BYTES):
         target.write(piece)
         yield piece
 
@@ -217,26 +227,30 @@ def _open_archive(path: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]
     try:
         with gzip.open(path) as plain, tarfile.open(fileobj=plain, mode="r|") as members:
             yield plain, members
-    except _NO_ARCHIVE as error:
+    except _INVALID_ARCHIVE_ERRORS as error:
         raise CorruptDataError(f"{path} is no SWOOSH backup, or is cut or damaged: {error}") from None
 
 
 def _parse_contents(path: Path, members: tarfile.TarFile) -> BackupContents:
     first = members.next()
-    head = None if first is None or first.name != HEAD else members.extractfile(first)
+    head = None if first is None or first.name != CONTENTS_FILE_NAME else members.extractfile(first)
     if head is None:
-        raise CorruptDataError(f"{path} is no SWOOSH backup: it does not begin with {HEAD}")
+        raise CorruptDataError(f"{path} is no SWOOSH backup: it does not begin with {CONTENTS_FILE_NAME}")
     data = head.read()
     try:
         version = msgspec.json.decode(data, type=_FormatField).format
-        if version != FORMAT:
-            raise CorruptDataError(f"{path} has format {version}; this release reads format {FORMAT}: use a newer one")
+        if version != BACKUP_FORMAT_VERSION:
+            raise CorruptDataError(
+                f"{path} has format {version}; this release reads format {BACKUP_FORMAT_VERSION}: use a newer one"
+            )
         contents = msgspec.json.decode(data, type=BackupContents)
     except DECODE_OR_DEPTH_ERRORS as error:
-        raise CorruptDataError(f"{path} is damaged: {HEAD}: {error}") from None
+        raise CorruptDataError(f"{path} is damaged: {CONTENTS_FILE_NAME}: {error}") from None
     contents.offer.check_file_names()
     if invalid := [
         file.name for file in contents.history if not history.is_history_file_name(file.name) or file.size < 0
     ]:
-        raise CorruptDataError(f"{path} is damaged: {HEAD} names files that no history has: {invalid[:20]}")
+        raise CorruptDataError(
+            f"{path} is damaged: {CONTENTS_FILE_NAME} names files that no history has: {invalid[:20]}"
+        )
     return contents

@@ -9,9 +9,9 @@ from swoosh.chart import Chart, load_chart
 
 
 def packaged_chart() -> Chart:
-    """Load the statechart of this build, together with all released ones.
+    """Load the current statechart of this build, together with all released statecharts.
 
-    The current one is in the package, or at the top of the repository when SWOOSH runs from its source tree.
+    The current statechart is in the package, or at the top of the repository when SWOOSH runs from its source tree.
 
     Raises:
         ChartError: a file is not a valid chart.

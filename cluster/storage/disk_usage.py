@@ -15,13 +15,13 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.storage.kv import Family, RocksKeyValue
+from cluster.storage.kv import ColumnFamily, RocksKeyValue
 
 _BLOCK_BYTES = 512
 
 
 class DiskCategory(StrEnum):
-    """A kind of data for which a node uses disk space."""
+    """Names a kind of data for which a node uses disk space."""
 
     RECORDS = "records"
     KEYS = "keys"
@@ -30,19 +30,29 @@ class DiskCategory(StrEnum):
     SNAPSHOTS = "snapshots"
     HISTORY = "history"
     OTHER = "other"
-    """The rest of the store, above all the newest writes, which are not yet in table files."""
+    """Covers the store's files that belong to no other category, mainly the newest writes, which are not yet in
+    RocksDB's table files.
+    """
 
 
-FAMILIES = {
-    DiskCategory.RECORDS: (Family.WAL, Family.DECISION, Family.SUBMISSION),
-    DiskCategory.KEYS: (Family.LEDGER,),
-    DiskCategory.STATE: (Family.PROJECT, Family.HEAD, Family.REGISTRY, Family.OUTBOX, Family.META),
-    DiskCategory.LOG: (Family.LOG,),
+FAMILIES_BY_DISK_CATEGORY = {
+    DiskCategory.RECORDS: (ColumnFamily.WAL, ColumnFamily.DECISION, ColumnFamily.SUBMISSION),
+    DiskCategory.KEYS: (ColumnFamily.LEDGER,),
+    DiskCategory.STATE: (
+        ColumnFamily.PROJECT,
+        ColumnFamily.HEAD,
+        ColumnFamily.REGISTRY,
+        ColumnFamily.OUTBOX,
+        ColumnFamily.META,
+    ),
+    DiskCategory.LOG: (ColumnFamily.LOG,),
 }
 
 
 class DiskUsage(msgspec.Struct, frozen=True):
-    """The bytes on disk for each kind of data, and RocksDB's estimate of the store's size after a full compaction."""
+    """Holds the bytes on disk for each kind of data, and RocksDB's estimate of the store's size after a full
+    compaction.
+    """
 
     parts: dict[DiskCategory, int]
     live_bytes: int
@@ -50,8 +60,10 @@ class DiskUsage(msgspec.Struct, frozen=True):
 
 async def measure_disk_usage(kv: RocksKeyValue, *, store: Path, snapshots: Path, history: Path) -> DiskUsage:
     """Measure the disk space of the store ``kv`` and of these directories. A directory need not exist."""
-    sizes = {family: kv.size(family) for family in Family}
-    parts = {part: sum(sizes[family].tables for family in families) for part, families in FAMILIES.items()}
+    sizes = {family: kv.size(family) for family in ColumnFamily}
+    parts = {
+        part: sum(sizes[family].tables for family in families) for part, families in FAMILIES_BY_DISK_CATEGORY.items()
+    }
     of_store, of_snapshots, of_history = await asyncio.to_thread(_measure_directories, store, snapshots, history)
     other = max(0, of_store - sum(parts.values()))  # a compaction may have ended in between
     parts |= {DiskCategory.SNAPSHOTS: of_snapshots, DiskCategory.HISTORY: of_history, DiskCategory.OTHER: other}
@@ -59,7 +71,10 @@ async def measure_disk_usage(kv: RocksKeyValue, *, store: Path, snapshots: Path,
 
 
 def _measure_directories(*directories: Path) -> list[int]:
-    """Return the bytes that the files below each directory take. Hard links count only for the first directory."""
+    """Return, for each directory, the bytes that the files below it take on disk.
+
+    A file with hard links in several directories counts only for the first of them.
+    """
     counted_inodes: set[tuple[int, int]] = set()
 
     def measure_tree(top: Path) -> int:

@@ -1,10 +1,10 @@
-"""Keeps RocksDB from reading one damaged record for ever.
+"""Keeps RocksDB from hanging in an endless loop on a damaged record.
 
 RocksDB writes its log, and the list of its files (MANIFEST), as records in blocks of 32 KiB. Recycled log files have
-record types of their own. Since version 9.3, RocksDB does not get past such a record in a log that was not recycled
-(facebook/rocksdb#13333), so one flipped bit in a type can let a node hang at its start. Our stores never recycle logs.
-So each such record is damage, and gets a type that RocksDB knows to be wrong: it then treats the record like any other
-damaged one.
+record types of their own. Since version 9.3, RocksDB does not get past a record of such a type in a log that was not
+recycled (facebook/rocksdb#13333), so one flipped bit in a record's type can make a node hang at its start. SWOOSH's
+stores never recycle logs, so every such record is damaged. This module gives each of these records a type that RocksDB
+knows to be invalid, and RocksDB then treats it like any other damaged record.
 """
 
 from __future__ import annotations
@@ -15,20 +15,22 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-ENDLESS = frozenset({5, 6, 7, 8, 11})
-WRONG = 12
-BLOCK = 32_768
-_HEADER = struct.Struct("<IHB")  # checksum, length, type
+ENDLESS_LOOP_RECORD_TYPES = frozenset({5, 6, 7, 8, 11})
+INVALID_RECORD_TYPE = 12
+LOG_BLOCK_BYTES = 32_768
+_RECORD_HEADER_STRUCT = struct.Struct("<IHB")  # checksum, length, type
 
 
 def invalidate_endless_records(store: Path) -> None:
-    """Give an invalid type to each record that RocksDB would read for ever, in a store's logs and its MANIFEST."""
+    """Overwrite the type of each damaged record on which RocksDB would loop forever, in a store's write-ahead logs
+    and its MANIFEST. RocksDB then treats the record as ordinary damage, and does not hang.
+    """
     for path in (*store.glob("MANIFEST-*"), *store.glob("*.log")):
         with suppress(FileNotFoundError):  # a node that has the store open removes files; RocksDB then sees its lock
-            _invalidate_in_file(path)
+            _invalidate_endless_records_in_file(path)
 
 
-def _invalidate_in_file(path: Path) -> None:
+def _invalidate_endless_records_in_file(path: Path) -> None:
     if path.stat().st_size:
         with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
             offsets = list(_find_endless_records(content))
@@ -36,18 +38,18 @@ def _invalidate_in_file(path: Path) -> None:
             with path.open("r+b") as damaged:
                 for position in offsets:
                     damaged.seek(position)
-                    damaged.write(bytes([WRONG]))
+                    damaged.write(bytes([INVALID_RECORD_TYPE]))
 
 
 def _find_endless_records(content: mmap.mmap) -> Iterator[int]:
-    """Yield the offset of the type byte of each record that RocksDB would read for ever."""
-    position, end = 0, len(content) - _HEADER.size
+    """Yield the offset of the type byte of each record in ``content`` on which RocksDB would loop forever."""
+    position, end = 0, len(content) - _RECORD_HEADER_STRUCT.size
     while position <= end:
-        left = BLOCK - position % BLOCK
-        if left < _HEADER.size:  # no header fits into the rest of a block
+        left = LOG_BLOCK_BYTES - position % LOG_BLOCK_BYTES
+        if left < _RECORD_HEADER_STRUCT.size:  # no header fits into the rest of a block
             position += left
             continue
-        _, length, kind = _HEADER.unpack_from(content, position)
-        if kind in ENDLESS:
-            yield position + _HEADER.size - 1
-        position += left if kind == length == 0 else _HEADER.size + length
+        _, length, kind = _RECORD_HEADER_STRUCT.unpack_from(content, position)
+        if kind in ENDLESS_LOOP_RECORD_TYPES:
+            yield position + _RECORD_HEADER_STRUCT.size - 1
+        position += left if kind == length == 0 else _RECORD_HEADER_STRUCT.size + length

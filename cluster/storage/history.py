@@ -41,34 +41,43 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.machine import Position
 from swoosh.state import Row
 
-FORMAT = 1
-DIRECTORY = "history"
-"""Its name in a node's data directory."""
-STATE = "state"
-SUFFIX = ".gz"
+HISTORY_FORMAT_VERSION = 1
+HISTORY_DIRECTORY_NAME = "history"
+"""Names the directory, inside a node's data directory, that holds the history of old log entries."""
+STATE_FILE_STEM = "state"
+HISTORY_FILE_SUFFIX = ".gz"
 PART_BYTES_MIN = 8 << 20
-"""A part takes at least this many bytes of entries: reading them takes about a second."""
+"""Sets how many bytes of log entries a part of the history holds at least before a new part begins.
+
+Reading that many bytes takes about a second.
+"""
 DAY_US = 86_400_000_000
-LENGTH_BYTES = 4
-_MARK = re.compile(r"(\d+)-(\d+)")
-_FILE = re.compile(rf"{_MARK.pattern}/({STATE}|{_MARK.pattern}){re.escape(SUFFIX)}")
+FRAME_LENGTH_BYTES = 4
+_LOG_MARK_REGEX = re.compile(r"(\d+)-(\d+)")
+_HISTORY_FILE_NAME_REGEX = re.compile(
+    rf"{_LOG_MARK_REGEX.pattern}/({STATE_FILE_STEM}|{_LOG_MARK_REGEX.pattern}){re.escape(HISTORY_FILE_SUFFIX)}"
+)
 
 HistoryEntry = tuple[int, int, bytes | None]
-"""Index, term and data of a log entry. The data of one of Raft's own no-ops is None."""
+"""Holds the index, term and data of a log entry. The data is None for a no-op entry that Raft itself has written."""
 
 
 class HistoryLimits(NamedTuple):
-    """The limits of the history: its size in bytes, and the microseconds between its oldest and newest entry."""
+    """Limits the history of old log entries: ``size`` is its maximum size in bytes, and ``age_us`` is the maximum
+    time between its oldest and newest entry, in microseconds.
+    """
 
     size: int = 1 << 30
     age_us: int = 3_650 * DAY_US
 
 
-LIMITS = HistoryLimits()
+DEFAULT_HISTORY_LIMITS = HistoryLimits()
 
 
 class LogMark(msgspec.Struct, frozen=True, order=True):
-    """A position in the log: the index of an entry, and the newest timestamp up to it in microseconds."""
+    """Identifies a position in the log by the index of an entry and the newest timestamp up to that entry, in
+    microseconds.
+    """
 
     index: int
     stamp_us: int
@@ -78,7 +87,11 @@ class LogMark(msgspec.Struct, frozen=True, order=True):
 
 
 class HistoryPart(NamedTuple):
-    """One directory of the history. It holds a state, and files with the entries up to each position in ``logs``."""
+    """Describes one directory of the history.
+
+    The directory holds the state at the log position ``begin``, and files with the following log entries. ``logs``
+    lists the position at which each of these files ends.
+    """
 
     path: Path
     begin: LogMark
@@ -86,24 +99,26 @@ class HistoryPart(NamedTuple):
 
     @property
     def end(self) -> LogMark:
-        """The position of the last log entry in this part."""
+        """Return the position of the last log entry in this part of the history."""
         return self.logs[-1] if self.logs else self.begin
 
     @property
     def size(self) -> int:
-        """The bytes that this part's files take on disk."""
+        """Return the total size of the files in this part of the history."""
         return sum(file.stat().st_size for file in self.path.iterdir())
 
 
 class StateHeader(msgspec.Struct, frozen=True):
-    """The start of a history's state file: the position of the state in the log, and all facts."""
+    """Holds the header of a state file in the history: the state's position in the log, and all facts of that state."""
 
     position: Position
     facts: tuple[bytes, ...]
 
 
 class History:
-    """The old log entries and states of a node, stored in parts in a directory that need not exist yet."""
+    """Stores a node's old log entries and states in a directory, divided into parts. The directory need not exist
+    yet.
+    """
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -111,9 +126,10 @@ class History:
     def parts(self) -> list[HistoryPart]:
         """Return all complete parts of the history, oldest first."""
         parts = (
-            HistoryPart(path, begin, tuple(sorted(filter(None, map(_parse_mark, path.iterdir())))))
+            HistoryPart(path, begin, tuple(sorted(filter(None, map(_parse_log_mark, path.iterdir())))))
             for path in (self.directory.iterdir() if self.directory.is_dir() else ())
-            if (begin := _parse_mark(path)) is not None and (path / (STATE + SUFFIX)).exists()
+            if (begin := _parse_log_mark(path)) is not None
+            and (path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)).exists()
         )
         return sorted(parts, key=lambda part: part.begin)
 
@@ -124,7 +140,7 @@ class History:
         position = store.position()
         path = self.directory / str(LogMark(position.index, position.stamp_us))
         path.mkdir(parents=True, exist_ok=True)
-        with _open_for_writing(path / (STATE + SUFFIX)) as file:
+        with _open_for_writing(path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)) as file:
             file.write(encode_frame(StateHeader(position, tuple(map(canonical.encode, store.facts())))))
             for name, _ in store.projects():
                 file.write(encode_frame(name))
@@ -132,28 +148,36 @@ class History:
         kv.sync_directory(self.directory)
 
     def append_entries(self, entries: Iterable[HistoryEntry], upto: Position) -> None:
-        """Write the entries that follow the newest one, up to ``upto``, to a new file in the newest part."""
-        with _open_for_writing(self.parts()[-1].path / f"{LogMark(upto.index, upto.stamp_us)}{SUFFIX}") as file:
+        """Write ``entries`` to a new file in the newest part of the history.
+
+        They must follow the newest stored entry, and end at the log position ``upto``.
+        """
+        with _open_for_writing(
+            self.parts()[-1].path / f"{LogMark(upto.index, upto.stamp_us)}{HISTORY_FILE_SUFFIX}"
+        ) as file:
             for entry in entries:
                 file.write(encode_frame(entry))
 
     def needs_new_part(self) -> bool:
-        """Return whether the newest part has so many entries that the next ones need a new part."""
+        """Return whether the newest part of the history has grown so large that further log entries should go into
+        a new part.
+        """
         part = self.parts()[-1]
-        state = (part.path / (STATE + SUFFIX)).stat().st_size
+        state = (part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)).stat().st_size
         return part.size - state > max(PART_BYTES_MIN, state)
 
     def prune(self, size: int, since_us: int) -> None:
-        """Remove the oldest parts while the history exceeds ``size`` bytes, or while they end before ``since_us``.
+        """Remove the oldest parts of the history while the history exceeds ``size`` bytes, or while the oldest part
+        ends before the time ``since_us``.
 
-        The newest part always stays, and nothing is removed while `prevent_removal` is in effect. What a killed process
-        had begun to write or to remove is removed as well.
+        The newest part always stays, and nothing is removed while `prevent_removal` is in effect. Files that a killed
+        process left half written or half removed are deleted as well.
         """
         parts = self.parts()
         total = sum(part.size for part in parts)
         with suppress(BlockingIOError), self._lock_directory(fcntl.LOCK_EX | fcntl.LOCK_NB):
-            for path in filter(_parse_mark, self.directory.iterdir()):
-                if not (path / (STATE + SUFFIX)).exists():
+            for path in filter(_parse_log_mark, self.directory.iterdir()):
+                if not (path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)).exists():
                     shutil.rmtree(path, ignore_errors=True)
             for draft in self.directory.glob(f"*/*{durable.DRAFT_SUFFIX}"):
                 draft.unlink()
@@ -161,31 +185,39 @@ class History:
                 if total <= size and part.end.stamp_us >= since_us:
                     return
                 total -= part.size
-                (part.path / (STATE + SUFFIX)).unlink()  # first: without it, an interrupted removal leaves no part
+                (
+                    part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)
+                ).unlink()  # first: without it, an interrupted removal leaves no part
                 shutil.rmtree(part.path)
 
-    def remove_before(self, index: int) -> None:
-        """Durably remove every part that begins before the log index, even if it is incomplete or being copied."""
+    def remove_parts_before(self, index: int) -> None:
+        """Durably remove every part of the history that begins before the log index ``index``, even if the part is
+        incomplete or is being copied.
+        """
         if not self.directory.is_dir():
             return
         for path in self.directory.iterdir():
-            if (begin := _parse_mark(path)) is not None and begin.index < index:
-                (path / (STATE + SUFFIX)).unlink(missing_ok=True)
+            if (begin := _parse_log_mark(path)) is not None and begin.index < index:
+                (path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)).unlink(missing_ok=True)
                 shutil.rmtree(path)
         kv.sync_directory(self.directory)
 
     # --- copying ------------------------------------------------------------------------------------------------------
 
     def prevent_removal(self) -> AbstractContextManager[None]:
-        """Keep all processes from pruning the history within this block.
+        """Return a context manager that keeps all processes from pruning the history.
 
-        Raise BlockingIOError if one is pruning now.
+        Entering it raises BlockingIOError if a process is pruning the history now.
         """
         return self._lock_directory(fcntl.LOCK_SH | fcntl.LOCK_NB)
 
     def list_files(self) -> list[str]:
         """Return the paths of all files of the history, relative to its directory and oldest first."""
-        return [f"{part.path.name}/{file}{SUFFIX}" for part in self.parts() for file in (STATE, *part.logs)]
+        return [
+            f"{part.path.name}/{file}{HISTORY_FILE_SUFFIX}"
+            for part in self.parts()
+            for file in (STATE_FILE_STEM, *part.logs)
+        ]
 
     def copy_to(self, directory: Path) -> None:
         """Copy all files of the history into a new directory, and sync them."""
@@ -209,24 +241,29 @@ class History:
 
 def is_history_file_name(text: str) -> bool:
     """Return whether a relative path has the form that the files of a history have."""
-    return _FILE.fullmatch(text) is not None
+    return _HISTORY_FILE_NAME_REGEX.fullmatch(text) is not None
 
 
 def parse_part_start(name: str) -> LogMark | None:
-    """Return the log position at which the part that holds this file begins, or None if the path has none."""
-    return _parse_mark(Path(name).parent)
+    """Return the log position at which a part of the history begins, given the path ``name`` of a file in that part.
+
+    Return None if the path contains no position.
+    """
+    return _parse_log_mark(Path(name).parent)
 
 
 # --- reading ----------------------------------------------------------------------------------------------------------
 
 
-def read_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateHeader, list[Row]]:
-    """Read the state with which a part begins. Return its header, and the rows of the wanted projects.
+def read_part_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateHeader, list[Row]]:
+    """Read the state with which a part of the history begins.
+
+    Return the state's header, and the rows of the projects named in ``wanted``.
 
     Raises:
         CorruptDataError: the file is damaged.
     """
-    with _open_frames(part.path / (STATE + SUFFIX)) as frames:
+    with _open_frames(part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)) as frames:
         opening, rows = _decode_frame(next(frames), StateHeader), list[Row]()
         for name in frames:
             encoded_rows = next(frames)
@@ -235,14 +272,14 @@ def read_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateHeader, 
     return opening, rows
 
 
-def read_entries(part: HistoryPart) -> Iterator[HistoryEntry]:
+def read_part_entries(part: HistoryPart) -> Iterator[HistoryEntry]:
     """Yield the log entries of a part of the history, in order.
 
     Raises:
         CorruptDataError: a file is damaged.
     """
     for mark in part.logs:
-        with _open_frames(part.path / f"{mark}{SUFFIX}") as frames:
+        with _open_frames(part.path / f"{mark}{HISTORY_FILE_SUFFIX}") as frames:
             for frame in frames:
                 yield _decode_frame(frame, HistoryEntry)
 
@@ -253,7 +290,7 @@ def read_entries(part: HistoryPart) -> Iterator[HistoryEntry]:
 def encode_frame(value: object) -> bytes:
     """Encode a value as msgpack, and prefix it with its length."""
     data = msgspec.msgpack.encode(value)
-    return len(data).to_bytes(LENGTH_BYTES) + data
+    return len(data).to_bytes(FRAME_LENGTH_BYTES) + data
 
 
 def read_frames(read: Callable[[int], bytes]) -> Iterator[bytes]:
@@ -262,9 +299,9 @@ def read_frames(read: Callable[[int], bytes]) -> Iterator[bytes]:
     Raises:
         CorruptDataError: the data ends in the middle of a frame.
     """
-    while head := read(LENGTH_BYTES):
+    while head := read(FRAME_LENGTH_BYTES):
         data = read(size := int.from_bytes(head))
-        if len(data) != size or len(head) != LENGTH_BYTES:
+        if len(data) != size or len(head) != FRAME_LENGTH_BYTES:
             raise CorruptDataError("the file is cut")
         yield data
 
@@ -273,7 +310,7 @@ def read_frames(read: Callable[[int], bytes]) -> Iterator[bytes]:
 def _open_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
     """Open a new compressed file, which gets its name once all of it is on disk. After an error nothing is left."""
     with durable.replace_file_atomically(path) as draft, gzip.open(draft, "wb", compresslevel=6) as file:
-        file.write(encode_frame(FORMAT))
+        file.write(encode_frame(HISTORY_FORMAT_VERSION))
         yield file
 
 
@@ -282,8 +319,8 @@ def _open_frames(path: Path) -> Iterator[Iterator[bytes]]:
     try:
         with gzip.open(path) as file:
             frames = read_frames(file.read)
-            if (version := _decode_frame(next(frames), int)) != FORMAT:
-                raise CorruptDataError(f"format {version}; this release reads format {FORMAT}")
+            if (version := _decode_frame(next(frames), int)) != HISTORY_FORMAT_VERSION:
+                raise CorruptDataError(f"format {version}; this release reads format {HISTORY_FORMAT_VERSION}")
             yield frames
     except (gzip.BadGzipFile, EOFError, zlib.error, StopIteration, CorruptDataError) as error:
         raise CorruptDataError(f"{path} cannot be read: {error or 'it is cut'}") from None
@@ -296,6 +333,6 @@ def _decode_frame(data: bytes, kind: Any) -> Any:
         raise CorruptDataError(f"a value does not decode: {error}") from None
 
 
-def _parse_mark(path: Path) -> LogMark | None:
-    matched = _MARK.fullmatch(path.name.removesuffix(SUFFIX))
+def _parse_log_mark(path: Path) -> LogMark | None:
+    matched = _LOG_MARK_REGEX.fullmatch(path.name.removesuffix(HISTORY_FILE_SUFFIX))
     return None if matched is None else LogMark(int(matched[1]), int(matched[2]))

@@ -51,17 +51,17 @@ from cluster.security import owners
 from cluster.storage import endless_records
 
 _MIB = 1 << 20
-_MANIFEST_BYTES = 4 * _MIB
-MANIFEST_REPLACEMENT_BYTES = 4 * _MANIFEST_BYTES
-"""The disk space that `retire_manifest` takes for a moment."""
-_TABLE_NUMBER = re.compile(r"^ *(\d+):", re.MULTILINE)
-"""RocksDB begins a new list of its files when the list is longer than this. That is enough for more than a terabyte."""
-_FILES_A_PIECE = 4
-_ERRORS = "rocksdb.background-errors"
+_MANIFEST_BYTES_MAX = 4 * _MIB
+MANIFEST_REPLACEMENT_BYTES = 4 * _MANIFEST_BYTES_MAX
+"""Holds the bytes of disk space that `retire_manifest` needs temporarily while it replaces RocksDB's MANIFEST file."""
+_TABLE_NUMBER_REGEX = re.compile(r"^ *(\d+):", re.MULTILINE)
+"""Matches the number of each table file in the text of RocksDB's property ``rocksdb.sstables``."""
+_FILES_PER_COMPACTION = 4
+_BACKGROUND_ERRORS_PROPERTY = "rocksdb.background-errors"
 
 
-class Family(StrEnum):
-    """The kinds of stored data; each has its own RocksDB column family."""
+class ColumnFamily(StrEnum):
+    """Names the kinds of stored data. Each kind has its own RocksDB column family."""
 
     META = "meta"
     LOG = "log"
@@ -79,36 +79,39 @@ class Family(StrEnum):
     __hash__ = str.__hash__  # Enum's own is slow Python code, and families are looked up for every row
 
 
-_PRUNED = (Family.WAL, Family.DECISION, Family.LEDGER, Family.SUBMISSION)
-_DELETED_SHARE = 0.7
-"""A table file with this share of deletions is compacted at once. While retention only keeps pace, the share is 0.5."""
+_RETENTION_PRUNED_FAMILIES = (ColumnFamily.WAL, ColumnFamily.DECISION, ColumnFamily.LEDGER, ColumnFamily.SUBMISSION)
+_COMPACTION_DELETED_SHARE = 0.7
+"""RocksDB compacts a table file at once if this fraction of its entries are deletions.
+
+The fraction is only 0.5 while retention removes old records as fast as new records arrive.
+"""
 
 
 class Put(msgspec.Struct, frozen=True):
-    """Set `key` to `value`."""
+    """Describes a batch operation that sets `key` to `value`."""
 
-    family: Family
+    family: ColumnFamily
     key: bytes
     value: bytes
 
 
 class Delete(msgspec.Struct, frozen=True):
-    """Remove `key`, if it exists."""
+    """Describes a batch operation that removes `key`, if it exists."""
 
-    family: Family
+    family: ColumnFamily
     key: bytes
 
 
 class DeleteRange(msgspec.Struct, frozen=True):
-    """Remove every key in [start, end)."""
+    """Describes a batch operation that removes every key in [start, end)."""
 
-    family: Family
+    family: ColumnFamily
     start: bytes
     end: bytes
 
 
 class KeyValueBatch:
-    """A list of writes and deletions that take effect atomically, in the order in which they were added."""
+    """Collects writes and deletions that take effect atomically, in the order in which they were added."""
 
     __slots__ = ("operations",)
 
@@ -118,41 +121,46 @@ class KeyValueBatch:
     def __len__(self) -> int:
         return len(self.operations)
 
-    def put(self, family: Family, key: bytes, value: bytes) -> None:
+    def put(self, family: ColumnFamily, key: bytes, value: bytes) -> None:
         self.operations.append(Put(family, key, value))
 
-    def delete(self, family: Family, key: bytes) -> None:
+    def delete(self, family: ColumnFamily, key: bytes) -> None:
         self.operations.append(Delete(family, key))
 
-    def delete_range(self, family: Family, start: bytes, end: bytes) -> None:
+    def delete_range(self, family: ColumnFamily, start: bytes, end: bytes) -> None:
         self.operations.append(DeleteRange(family, start, end))
 
 
 class FamilySize(msgspec.Struct, frozen=True):
-    """The bytes of a family's table files, and RocksDB's estimate of how many of them hold current rows."""
+    """Holds the size of a column family: ``tables`` is the bytes of its table files, and ``live`` is RocksDB's
+    estimate of how many of these bytes hold current rows.
+    """
 
     tables: int
     live: int
 
 
 class StoreMissing(Exception):
-    """Raised when there is no store at a path. `open` never creates one."""
+    """Reports that there is no store at a path. `RocksKeyValue.open` never creates a missing store."""
 
 
 class RocksKeyValue:
-    """The key-value store on disk, in RocksDB. Call `create` once for a new node, and `open` at every start."""
+    """Implements the key-value store on disk with RocksDB.
+
+    Call `create` once for a new node, and `open` at every start.
+    """
 
     def __init__(self, path: Path, *, create: bool) -> None:
         self.path = path
         self.staging = path / "checkpoint"
         """Checkpoints are made here first, because hard links work inside the store's directory, whatever the operator
         has mounted elsewhere."""
-        families: dict[str, Options] = {family.value: _build_options(create) for family in Family}
-        for family in Family:
+        families: dict[str, Options] = {family.value: _build_options(create) for family in ColumnFamily}
+        for family in ColumnFamily:
             families[family].set_block_based_table_factory(_build_table_options(family))
-        for family in _PRUNED:
+        for family in _RETENTION_PRUNED_FAMILIES:
             # Otherwise a quiet node would keep removed rows until enough new ones have come to start a compaction.
-            families[family].add_compact_on_deletion_collector_factory(0, 0, _DELETED_SHARE)
+            families[family].add_compact_on_deletion_collector_factory(0, 0, _COMPACTION_DELETED_SHARE)
         try:
             endless_records.invalidate_endless_records(path)
             self._db = Rdict(str(path), _build_options(create), column_families=families)
@@ -161,8 +169,8 @@ class RocksKeyValue:
         # Callers go before flushes and compactions. But these need their share of a busy core, not only its idle time:
         # RocksDB slows all writes down when 20 tables of a family wait for a compaction, and stops them at 36.
         lower_thread_priority("rocksdb:")
-        self._tables = {family: self._db.get_column_family(family.value) for family in Family}
-        self._handles = {family: self._db.get_column_family_handle(family.value) for family in Family}
+        self._tables = {family: self._db.get_column_family(family.value) for family in ColumnFamily}
+        self._handles = {family: self._db.get_column_family_handle(family.value) for family in ColumnFamily}
         # rocksdict stores its own settings in a plain file that RocksDB does not sync.
         sync_file(path / "rocksdict-config.json")
         sync_directory(path)
@@ -189,7 +197,7 @@ class RocksKeyValue:
             )
         return cls(path, create=False)
 
-    def get(self, family: Family, key: bytes) -> bytes | None:
+    def get(self, family: ColumnFamily, key: bytes) -> bytes | None:
         try:
             value: bytes | None = self._tables[family].get(key)
         except Exception as error:
@@ -197,7 +205,7 @@ class RocksKeyValue:
         return value
 
     def iterate(
-        self, family: Family, start: bytes = b"", end: bytes | None = None, reverse: bool = False
+        self, family: ColumnFamily, start: bytes = b"", end: bytes | None = None, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
         """Yield the rows with keys in [start, end), ascending unless `reverse`, as they were when iteration began."""
         bounds = ReadOptions()
@@ -219,11 +227,12 @@ class RocksKeyValue:
             self._exit_on_error("read", error)
 
     def _check_iteration_end(
-        self, family: Family, start: bytes, last: bytes | None, bounds: ReadOptions, reverse: bool
+        self, family: ColumnFamily, start: bytes, last: bytes | None, bounds: ReadOptions, reverse: bool
     ) -> None:
-        """Raise if an iteration ended after ``last_key`` because the next row cannot be read.
+        """Raise an exception if an iteration ended after the key ``last`` because the next row cannot be read.
 
-        rocksdict ends an iteration at a damaged block as if there were no more rows. A cursor shows the difference.
+        rocksdict ends an iteration at a damaged block as if there were no more rows. Only the status of a separate
+        cursor reveals the damage.
         """
         cursor = self._tables[family].iter(bounds)
         if last is None:
@@ -270,8 +279,8 @@ class RocksKeyValue:
         except Exception as error:
             self._exit_on_error("checkpoint", error)
 
-    def size(self, family: Family) -> FamilySize:
-        """Return the size of a family on disk, without the rows that are still in memory. This reads no file."""
+    def size(self, family: ColumnFamily) -> FamilySize:
+        """Return the size of a column family on disk, without the rows that are still in memory. No file is read."""
         read = self._tables[family].property_int_value
         return FamilySize(read("rocksdb.total-sst-files-size") or 0, read("rocksdb.estimate-live-data-size") or 0)
 
@@ -285,23 +294,27 @@ class RocksKeyValue:
         return names
 
     def split_compaction_range(self, start: bytes | None, end: bytes | None) -> list[tuple[bytes | None, bytes | None]]:
-        """Return the ranges to compact, in order, so that everything from ``start`` to ``end`` is compacted.
+        """Split the compaction of the keys from ``start`` to ``end`` into smaller key ranges, and return them in the
+        order in which to compact them.
 
-        A compaction cannot be interrupted, and others wait for it. So a long range is first compacted a few files at a
-        time, which leaves little to do for the last one: the whole range.
+        A compaction cannot be interrupted, and other compactions wait for it. So the first ranges cover only a few
+        files each. The last range is the whole range, for which little work then remains.
         """
         if start is None or end is None:
             return [(start, end)]
         inside = sorted(key for file in self._db.live_files() if start < (key := file["start_key"]) < end)
-        return [*pairwise([start, *inside[_FILES_A_PIECE::_FILES_A_PIECE]]), (start, end)]
+        return [*pairwise([start, *inside[_FILES_PER_COMPACTION::_FILES_PER_COMPACTION]]), (start, end)]
 
-    def estimate_compaction(self, family: Family, start: bytes | None, end: bytes | None, *, kept: bytes = b"") -> int:
-        """Estimate how many bytes `compact` writes for this range. Rows before the key ``kept`` are all deleted.
+    def estimate_compaction_bytes(
+        self, family: ColumnFamily, start: bytes | None, end: bytes | None, *, kept: bytes = b""
+    ) -> int:
+        """Estimate how many bytes `compact` writes for the keys from ``start`` to ``end``.
 
-        If the range has bounds, its rows are all deleted too. A file that holds only deleted rows costs nothing. Each
-        other file in the range is rewritten, together with those that it overlaps on the next level.
+        The estimate assumes that all rows before the key ``kept`` are deleted, and that all rows in the range are
+        deleted if the range has both bounds. A file that holds only deleted rows costs nothing. Every other file in the
+        range is rewritten, together with the files that it overlaps on the next level.
         """
-        numbers = set(_TABLE_NUMBER.findall(self._tables[family].property_value("rocksdb.sstables") or ""))
+        numbers = set(_TABLE_NUMBER_REGEX.findall(self._tables[family].property_value("rocksdb.sstables") or ""))
         files = [file for file in self._db.live_files() if str(int(Path(file["name"]).stem)) in numbers]
 
         def overlaps(file: dict[str, Any], low: bytes | None, high: bytes | None) -> bool:
@@ -319,32 +332,41 @@ class RocksKeyValue:
             above = [file for file in rewritten if overlaps(file, start, end)] or above
         return size
 
-    def compact(self, family: Family, start: bytes | None, end: bytes | None) -> None:
-        """Rewrite every file with keys in this range, without deleted and overwritten rows. None means no bound."""
+    def compact(self, family: ColumnFamily, start: bytes | None, end: bytes | None) -> None:
+        """Rewrite every table file that has keys from ``start`` to ``end``, leaving out deleted and overwritten rows.
+
+        None means that the range has no bound on that side.
+        """
         self._compact_table(self._tables[family], start, end)
 
     def _compact_table(self, table: Rdict, start: bytes | None, end: bytes | None) -> None:
         options = CompactOptions()
         options.set_bottommost_level_compaction(BottommostLevelCompaction.force())  # else deleted keys may stay there
-        errors = self._db.property_int_value(_ERRORS)
+        errors = self._db.property_int_value(_BACKGROUND_ERRORS_PROPERTY)
         table.compact_range(start, end, options)
-        if self._db.property_int_value(_ERRORS) != errors:  # rocksdict does not raise them
+        if self._db.property_int_value(_BACKGROUND_ERRORS_PROPERTY) != errors:  # rocksdict does not raise them
             raise OSError(f"a compaction has failed; the cause is in {self.path / 'LOG'}")
 
     def retire_manifest(self) -> set[str]:
-        """Make RocksDB begin a new list of its files. Return the names of the old lists.
+        """Make RocksDB begin a new MANIFEST, which is its list of table files.
 
-        The list has the first and the last key of every file since it was begun. RocksDB replaces it only at its start
-        and when it is too long, and one file with a very long key makes it so.
+        Return the names of the old MANIFEST files.
+
+        A MANIFEST keeps the first and the last key of every table file that it has ever listed, so it may hold deleted
+        keys. RocksDB replaces the MANIFEST only at startup or when it is too long. This method therefore writes a very
+        long key to make it too long.
         """
         names = {file.name for file in self.path.glob("MANIFEST-*")}
         while (self.path / "CURRENT").read_text(encoding="ascii").strip() in names:
-            self._force_manifest_update(bytes(_MANIFEST_BYTES // 2))
+            self._force_manifest_update(bytes(_MANIFEST_BYTES_MAX // 2))
         self._compact_table(self._db, None, None)
         return names
 
     def _force_manifest_update(self, key: bytes) -> None:
-        """Write a key and its deletion to new files of RocksDB's default family, which holds nothing else."""
+        """Make RocksDB add to its MANIFEST, by flushing ``key`` and then its deletion to new table files.
+
+        They belong to RocksDB's default column family, which holds nothing else.
+        """
         try:
             self._db.put(key, b"")
             self._db.flush()
@@ -353,17 +375,22 @@ class RocksKeyValue:
         except Exception as error:
             self._exit_on_error("flush", error)
 
-    def unused_tables(self) -> set[str]:
+    def list_unused_table_files(self) -> set[str]:
         """Return the names of the table files in the store's directory that RocksDB does not use, or not yet."""
         return self.filter_unused_files({file.name for file in self.path.glob("*.sst")})
 
     def filter_unused_files(self, names: set[str]) -> set[str]:
-        """Return those of the named files that still exist, although they are not live tables of the store."""
+        """Return the file names in ``names`` that still exist in the store's directory, but are not table files
+        that RocksDB uses.
+        """
         live = {file["name"].lstrip("/") for file in self._db.live_files()}
         return {name for name in names - live if (self.path / name).exists()}
 
-    def empty_info_log(self) -> None:
-        """Empty RocksDB's own log, which names the keys at which compactions begin and end."""
+    def truncate_info_log(self) -> None:
+        """Empty RocksDB's diagnostic log (the file LOG).
+
+        That log names the keys at which compactions begin and end, so it may hold erased keys.
+        """
         for file in self.path.glob("LOG.old.*"):
             file.unlink(missing_ok=True)
         with suppress(FileNotFoundError):
@@ -371,10 +398,11 @@ class RocksKeyValue:
             sync_file(self.path / "LOG")
 
     def close(self) -> None:
-        """Close the store. The handles of the families keep RocksDB open, so they are released first.
+        """Close the store. The handles of the column families keep RocksDB open, so they are released first.
 
-        A damaged store closes like any other, since it may be closed to be replaced. If a compaction has met the
-        damage, RocksDB reports it here; so does every read that meets it.
+        Corruption errors are ignored here, because a damaged store may be closed in order to be replaced. RocksDB
+        reports such an error on closing if a compaction has met the damage, but every read that meets the damage
+        reports it too.
         """
         self._handles.clear()
         errors = []
@@ -384,12 +412,12 @@ class RocksKeyValue:
             except Exception as error:
                 errors.append(error)
         self._tables.clear()
-        if failed := next((error for error in errors if not _is_damage(error)), None):
+        if failed := next((error for error in errors if not _is_corruption_error(error)), None):
             self._exit_on_error("close", failed)
 
     def _exit_on_error(self, operation: str, error: Exception) -> NoReturn:
         _exit_if_unexpected(self.path, error)
-        code = ExitCode.DAMAGED if _is_damage(error) else ExitCode.DISK
+        code = ExitCode.DAMAGED if _is_corruption_error(error) else ExitCode.DISK
         exits.exit_fatally(code, f"store {operation} failed", path=str(self.path), error=str(error))
 
 
@@ -407,37 +435,46 @@ def _build_options(create: bool) -> Options:
     options.set_max_background_jobs(2)
     options.set_level_zero_file_num_compaction_trigger(8)  # by default 4: a compaction writes all of a family anew
     options.set_bytes_per_sync(_MIB)  # else a table file goes to the disk at once, and a sync of the log waits for it
-    options.set_max_manifest_file_size(_MANIFEST_BYTES)
+    options.set_max_manifest_file_size(_MANIFEST_BYTES_MAX)
     options.set_keep_log_file_num(3)
     options.set_max_log_file_size(8 * _MIB)
     return options
 
 
-def _build_table_options(family: Family) -> BlockBasedOptions:
-    """Build the options for a family's table files. Each file records its own, so every release can read it."""
+def _build_table_options(family: ColumnFamily) -> BlockBasedOptions:
+    """Build RocksDB's options for the table files of a column family.
+
+    Each table file records the options that it was written with, so every release can read the file.
+    """
     tables = BlockBasedOptions()
     # An index of one level stays in memory as a whole, and grows with the history. Of this one only the top does.
     tables.set_index_type(BlockBasedIndexType.two_level_index_search())
     tables.set_block_size(16 << 10)  # WAL records repeat much of each other, and take a third less than with 4 KiB
-    if family is Family.LEDGER:
+    if family is ColumnFamily.LEDGER:
         # Each new proposal looks for its key here and does not find it. Without a filter, which takes 10 bits of memory
         # a key, that reads a block of every table.
         tables.set_bloom_filter(10, False)
     return tables
 
 
-_REFUSED_BY_SYSTEM = {
+_EXIT_REASONS_BY_SYSTEM_ERROR = {
     "Too many open files": (ExitCode.MISCONFIGURED, "the process may open too few files (ulimit -n, LimitNOFILE)"),
     "Read-only file system": (ExitCode.DISK, "the store is on a file system that is read-only"),
     "No space": (ExitCode.DISK, "no space to recover the store"),
     "quota exceeded": (ExitCode.DISK, "no space to recover the store"),
     "Cannot allocate memory": (ExitCode.MEMORY, "no memory to open the store"),
 }
-"""Errors of the operating system that say nothing about the content of a store, so it must not be replaced."""
+"""Maps the text of an operating system error to an exit code and a reason.
+
+These errors say nothing about a store's content, so they must not lead to replacing the store.
+"""
 
 
 def exit_on_open_error(path: Path, error: Exception) -> NoReturn:
-    """End the process because this file or directory of a store cannot be opened or read."""
+    """End the process because ``path``, a file or directory of a store, cannot be opened or read.
+
+    Choose the exit code and the reason from ``error``.
+    """
     _exit_if_unexpected(path, error)
     text = str(error)
     if "Permission denied" in text or "Operation not permitted" in text:
@@ -445,31 +482,34 @@ def exit_on_open_error(path: Path, error: Exception) -> NoReturn:
             ExitCode.MISCONFIGURED,
             f"the store is closed: {owners.explain_permission_error(path, path.parent)}",
         )
-    elif refused := next((outcome for part, outcome in _REFUSED_BY_SYSTEM.items() if part in text), None):
+    elif refused := next((outcome for part, outcome in _EXIT_REASONS_BY_SYSTEM_ERROR.items() if part in text), None):
         code, reason = refused
-    elif "/LOCK:" in text and not _is_damage(error):
+    elif "/LOCK:" in text and not _is_corruption_error(error):
         reason, code = "another process has the store open", ExitCode.UNAVAILABLE
     else:
         reason, code = "the store cannot be opened", ExitCode.DAMAGED
     exits.exit_fatally(code, reason, path=str(path), error=text)
 
 
-def _is_damage(error: Exception) -> bool:
+def _is_corruption_error(error: Exception) -> bool:
     return "Corruption" in str(error)
 
 
 def _exit_if_unexpected(path: Path, error: Exception) -> None:
-    """End the process as for a bug, unless the error comes from RocksDB or from the operating system.
+    """End the process with the exit code for a bug, unless ``error`` comes from RocksDB or from the operating system.
 
-    RocksDB raises a plain `Exception`. A bug or a lack of memory must not make an operator replace a sound store or
-    disk.
+    RocksDB's errors are recognised by their type, a plain `Exception`. Other errors, such as a bug or a lack of memory,
+    must not make an operator replace a sound store or disk.
     """
     if type(error) is not Exception and not isinstance(error, OSError | DbClosedError):
         exits.exit_on_unhandled_error("unexpected exception while the store was in use", error, path=str(path))
 
 
 class MemoryKeyValue:
-    """An in-memory replacement for `RocksKeyValue`. Its `crash` loses the newest of the batches that are not synced."""
+    """Replaces `RocksKeyValue` in tests and simulations by keeping all rows in memory.
+
+    Its method `crash` loses the newest unsynced batches.
+    """
 
     def __init__(self) -> None:
         self._live = MemoryTables()
@@ -479,13 +519,13 @@ class MemoryKeyValue:
         self.cleaned = 0
         """This takes the place of the file ``CLEANED`` (purge.py)."""
 
-    def get(self, family: Family, key: bytes) -> bytes | None:
+    def get(self, family: ColumnFamily, key: bytes) -> bytes | None:
         return self._live.values[family].get(key)
 
     def iterate(
-        self, family: Family, start: bytes = b"", end: bytes | None = None, reverse: bool = False
+        self, family: ColumnFamily, start: bytes = b"", end: bytes | None = None, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        keys = self._live.keys_between(family, start, end)
+        keys = self._live.list_keys_between(family, start, end)
         values = self._live.values[family]
         return iter([(key, values[key]) for key in (reversed(keys) if reverse else keys)])
 
@@ -513,12 +553,15 @@ class MemoryKeyValue:
 
     def dump(self) -> bytes:
         """Encode all rows of the store as the content of one file."""
-        return msgspec.msgpack.encode([[family, *row] for family in Family for row in self.iterate(family)])
+        return msgspec.msgpack.encode([[family, *row] for family in ColumnFamily for row in self.iterate(family)])
 
     def load(self, data: bytes) -> None:
-        """Fill an empty store durably from the result of `dump`. Raise one of ``UNREADABLE`` if that is damaged."""
+        """Fill an empty store durably with the rows in ``data``, which `dump` has encoded.
+
+        Raise a decoding error if ``data`` is damaged.
+        """
         batch = KeyValueBatch()
-        for family, key, value in msgspec.msgpack.decode(data, type=list[tuple[Family, bytes, bytes]]):
+        for family, key, value in msgspec.msgpack.decode(data, type=list[tuple[ColumnFamily, bytes, bytes]]):
             batch.put(family, key, value)
         self.write(batch, sync=True)
 
@@ -535,20 +578,20 @@ class MemoryKeyValue:
 
     @property
     def durable(self) -> MemoryTables:
-        """The rows that are certain to survive a power cut."""
+        """Return the rows that are certain to survive a simulated power cut."""
         return self._disk
 
 
 KeyValue = RocksKeyValue | MemoryKeyValue
-"""A store of byte strings, ordered by key within each family."""
+"""Stores byte strings, ordered by key within each column family, either on disk or in memory."""
 
 
 class MemoryTables:
-    """The rows of an in-memory store, as one sorted map per family."""
+    """Holds the rows of an in-memory store, as one sorted map per column family."""
 
     def __init__(self) -> None:
-        self.keys: dict[Family, list[bytes]] = {family: [] for family in Family}
-        self.values: dict[Family, dict[bytes, bytes]] = {family: {} for family in Family}
+        self.keys: dict[ColumnFamily, list[bytes]] = {family: [] for family in ColumnFamily}
+        self.values: dict[ColumnFamily, dict[bytes, bytes]] = {family: {} for family in ColumnFamily}
 
     def copy(self) -> MemoryTables:
         """Return an independent copy with the same rows."""
@@ -557,15 +600,15 @@ class MemoryTables:
         twin.values = {family: dict(values) for family, values in self.values.items()}
         return twin
 
-    def get(self, family: Family, key: bytes) -> bytes | None:
+    def get(self, family: ColumnFamily, key: bytes) -> bytes | None:
         return self.values[family].get(key)
 
-    def last_key(self, family: Family) -> bytes | None:
+    def last_key(self, family: ColumnFamily) -> bytes | None:
         """Return the greatest key in a family, or None."""
         keys = self.keys[family]
         return keys[-1] if keys else None
 
-    def keys_between(self, family: Family, start: bytes, end: bytes | None) -> list[bytes]:
+    def list_keys_between(self, family: ColumnFamily, start: bytes, end: bytes | None) -> list[bytes]:
         keys = self.keys[family]
         first = bisect.bisect_left(keys, start)
         last = len(keys) if end is None else bisect.bisect_left(keys, end)
@@ -581,9 +624,9 @@ class MemoryTables:
                 case Delete(family, key):
                     self._delete(family, [key] if key in self.values[family] else [])
                 case DeleteRange(family, start, end):
-                    self._delete(family, self.keys_between(family, start, end))
+                    self._delete(family, self.list_keys_between(family, start, end))
 
-    def _delete(self, family: Family, keys: list[bytes]) -> None:
+    def _delete(self, family: ColumnFamily, keys: list[bytes]) -> None:
         if not keys:
             return
         first = bisect.bisect_left(self.keys[family], keys[0])
@@ -592,7 +635,7 @@ class MemoryTables:
             del self.values[family][key]
 
 
-def is_open(path: Path) -> bool:
+def is_store_open_elsewhere(path: Path) -> bool:
     """Return whether another process has the store at `path` open, which RocksDB shows by locking a file in it."""
     try:
         with (path / "LOCK").open("rb") as lock:
@@ -605,7 +648,7 @@ def is_open(path: Path) -> bool:
 
 
 def replace_file(path: Path, data: bytes) -> None:
-    """Replace a plain file of the node durably, as `new_file` does. An error of the disk ends the process."""
+    """Replace the content of a plain file with ``data``, atomically and durably. A disk error ends the process."""
     try:
         with replace_file_atomically(path) as draft:
             draft.write_bytes(data)
@@ -613,7 +656,7 @@ def replace_file(path: Path, data: bytes) -> None:
         exits.exit_fatally(ExitCode.DISK, "a file cannot be replaced", path=str(path), error=str(error))
 
 
-def free_bytes(path: Path) -> int:
+def measure_free_bytes(path: Path) -> int:
     """Return the number of bytes that can still be written to the file system of `path`."""
     stats = os.statvfs(path)
     return stats.f_bavail * stats.f_frsize

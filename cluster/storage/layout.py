@@ -39,56 +39,66 @@ from __future__ import annotations
 
 import struct
 
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from swoosh.hashing import HASH_PREFIX
 
-APPLIED = b"applied"
-GENESIS = b"genesis"
-CHECKPOINT = b"checkpoint"
-HALT = b"halt"
-ERASED = b"erased"
-OBSERVED_TIME = b"observed_time"
-DIVERGED = b"diverged"
-RAFT = b"raft"
-MEMBERS = b"members"
-EPOCH = b"epoch"
-JOURNALED = frozenset((RAFT, MEMBERS, EPOCH))
-"""The documents in META that the journal writes, in its own format."""
-SHARED_META = frozenset((APPLIED, GENESIS, CHECKPOINT, HALT, ERASED, OBSERVED_TIME))
-"""The documents in META that are the same on every node at the same entry. The others belong to one node."""
-NODE_LOCAL = (Family.REJECTION, Family.SNAPSHOT)
-"""Families that, like LOG, describe one node and are not part of the state."""
+APPLIED_POSITION_KEY = b"applied"
+GENESIS_KEY = b"genesis"
+CHECKPOINT_KEY = b"checkpoint"
+HALT_KEY = b"halt"
+LAST_ERASURE_KEY = b"erased"
+OBSERVED_TIME_KEY = b"observed_time"
+DIVERGENCE_KEY = b"diverged"
+RAFT_STATE_KEY = b"raft"
+MEMBERS_KEY = b"members"
+EPOCH_KEY = b"epoch"
+JOURNAL_META_KEYS = frozenset((RAFT_STATE_KEY, MEMBERS_KEY, EPOCH_KEY))
+"""Lists the keys in the column family META whose values the Raft journal writes, in the journal's own format."""
+SHARED_META_KEYS = frozenset(
+    (APPLIED_POSITION_KEY, GENESIS_KEY, CHECKPOINT_KEY, HALT_KEY, LAST_ERASURE_KEY, OBSERVED_TIME_KEY)
+)
+"""Lists the keys in the column family META whose values are the same on all nodes that have applied the same log entry.
 
-REPLICATED = tuple(family for family in Family if family not in (Family.META, Family.LOG, *NODE_LOCAL))
-"""Families whose content follows from the log alone."""
+The values of all other META keys differ from node to node.
+"""
+NODE_LOCAL_FAMILIES = (ColumnFamily.REJECTION, ColumnFamily.SNAPSHOT)
+"""Lists the column families that, like LOG, describe only one node and are not part of the replicated state."""
+
+REPLICATED_FAMILIES = tuple(
+    family for family in ColumnFamily if family not in (ColumnFamily.META, ColumnFamily.LOG, *NODE_LOCAL_FAMILIES)
+)
+"""Lists the column families whose content is determined by the Raft log alone."""
 
 _NUL = b"\0"
 _AFTER_NUL = b"\1"
-_BY_ID = b"#"
-_LEFT_OUT = "!"
-_PATH_PARTS = 4
-_NUMBER = struct.Struct(">Q")
+_BY_ID_PREFIX = b"#"
+_SKIPPED_RECORD_PREFIX = "!"
+_ROW_PATH_PARTS_MAX = 4
+_KEY_NUMBER_STRUCT = struct.Struct(">Q")
 
 
 def encode_number(value: int) -> bytes:
     """Encode a number as a key that sorts like the number."""
-    return _NUMBER.pack(value)
+    return _KEY_NUMBER_STRUCT.pack(value)
 
 
 def decode_number(key: bytes) -> int:
     """Decode the number in a key that `encode_number` has made."""
-    value: int = _NUMBER.unpack(key)[0]
+    value: int = _KEY_NUMBER_STRUCT.unpack(key)[0]
     return value
 
 
-def row_key(path: tuple[str, ...]) -> tuple[Family, bytes]:
-    """Return the family and the key of a project's row. ``path`` is as in swoosh/state/rows.py."""
-    return (Family.HEAD if len(path) == 1 else Family.PROJECT), join_key(*path)
+def build_row_key(path: tuple[str, ...]) -> tuple[ColumnFamily, bytes]:
+    """Return the column family and the key under which a row of a project is stored.
+
+    ``path`` is the row's path, as swoosh/state/rows.py defines it.
+    """
+    return (ColumnFamily.HEAD if len(path) == 1 else ColumnFamily.PROJECT), join_key(*path)
 
 
 def decode_row_path(key: bytes) -> tuple[str, ...]:
     """Decode the key of a project's row into the row's path."""
-    return tuple(part.decode() for part in key.split(_NUL, _PATH_PARTS - 1))
+    return tuple(part.decode() for part in key.split(_NUL, _ROW_PATH_PARTS_MAX - 1))
 
 
 def join_key(*parts: str) -> bytes:
@@ -101,13 +111,16 @@ def split_key(key: bytes) -> tuple[str, ...]:
     return tuple(part.decode() for part in key.split(_NUL))
 
 
-def prefix_range(name: str) -> tuple[bytes, bytes]:
-    """Return the range [start, end) of all keys whose first name is ``name``."""
+def build_prefix_range(name: str) -> tuple[bytes, bytes]:
+    """Return the range [start, end) of all keys whose first NUL-separated part is ``name``."""
     return name.encode() + _NUL, name.encode() + _AFTER_NUL
 
 
-def record_key(project: str, seq: int) -> bytes:
-    """Return the key of a project's n-th WAL record, and of its Decision Record."""
+def build_record_key(project: str, seq: int) -> bytes:
+    """Return the key of a project's WAL record with the sequence number ``seq``.
+
+    The matching Decision Record has the same key.
+    """
     return project.encode() + _NUL + encode_number(seq)
 
 
@@ -117,31 +130,31 @@ def decode_record_key(key: bytes) -> tuple[str, int]:
     return project.decode(), decode_number(seq)
 
 
-def first_signer_key(project: str) -> bytes:
+def build_first_signer_key(project: str) -> bytes:
     """Return the key under which the signer of a project's first WAL record is kept after the record is removed."""
-    return _BY_ID + project.encode()
+    return _BY_ID_PREFIX + project.encode()
 
 
-def decision_id_key(dr_id: str) -> bytes:
+def build_decision_id_key(dr_id: str) -> bytes:
     """Return the key under which a Decision Record is found by its id, ``sha256-<64 hex>``."""
-    return _BY_ID + bytes.fromhex(dr_id.removeprefix(HASH_PREFIX))
+    return _BY_ID_PREFIX + bytes.fromhex(dr_id.removeprefix(HASH_PREFIX))
 
 
-def delivery_key(outbox: str, project: str) -> bytes:
+def build_delivery_key(outbox: str, project: str) -> bytes:
     """Return the key that stores how far an outbox has delivered a project's records."""
     return join_key(outbox, project)
 
 
-def passed_over_key(outbox: str, project: str, seq: int) -> bytes:
+def build_skipped_record_key(outbox: str, project: str, seq: int) -> bytes:
     """Return the key that stores why an outbox skipped a record."""
-    return _LEFT_OUT.encode() + join_key(outbox, project) + _NUL + encode_number(seq)
+    return _SKIPPED_RECORD_PREFIX.encode() + join_key(outbox, project) + _NUL + encode_number(seq)
 
 
-def passed_over_range(outbox: str) -> tuple[bytes, bytes]:
+def build_skipped_records_range(outbox: str) -> tuple[bytes, bytes]:
     """Return the range [start, end) of the keys for all records that one outbox has skipped."""
-    return prefix_range(_LEFT_OUT + outbox)
+    return build_prefix_range(_SKIPPED_RECORD_PREFIX + outbox)
 
 
-def all_passed_over_range() -> tuple[bytes, bytes]:
+def build_all_skipped_records_range() -> tuple[bytes, bytes]:
     """Return the range [start, end) of the keys for all records that any outbox has skipped."""
-    return _LEFT_OUT.encode(), chr(ord(_LEFT_OUT) + 1).encode()
+    return _SKIPPED_RECORD_PREFIX.encode(), chr(ord(_SKIPPED_RECORD_PREFIX) + 1).encode()

@@ -1,4 +1,8 @@
-"""Reads a project's oldest records, and computes the hashes with which its chains start once they are removed."""
+"""Reads a project's oldest records for removal.
+
+For each record, it computes the hashes from which the project's hash chains continue once that record and all earlier
+records are removed.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from swoosh.state import RemovedRecords
 
 
 class StoredStep(NamedTuple):
-    """The records that a node stores for one accepted step, in the bytes that were hashed.
+    """Holds the records that a node stores for one accepted step, as the exact bytes that were hashed.
 
     Only few steps have a ``submission``.
     """
@@ -23,25 +27,29 @@ class StoredStep(NamedTuple):
 
 
 def iterate_oldest_steps(store: Store, project: str) -> Iterator[tuple[StoredStep, RemovedRecords]]:
-    """Yield a project's steps from the oldest on, each with the hashes to record if it is the last one removed.
+    """Yield a project's stored steps, oldest first.
 
-    The iteration ends at the newest step, or where the project was erased meanwhile. No cursor stays open between two
-    steps.
+    Each step comes with the ``RemovedRecords`` value to store if all steps up to and including it are removed.
+
+    The iteration ends at the newest step, or earlier if the project is erased meanwhile. No database cursor stays open
+    between two steps.
 
     Raises:
-        CorruptDataError: a record does not continue the chain, or lacks its Decision Record.
+        CorruptDataError: a record does not continue the hash chain, or lacks its Decision Record.
     """
-    last = store.removed_records(project)
+    last = store.read_removed_records(project)
     seq, previous, ledger = (last.seq, last.record_hash, last.ledger_digest) if last else (0, "", "")
     while (data := store.record(project, seq := seq + 1)) is not None:
-        record, decided = wal.decode_wal_record(data), store.decision_at(project, seq)
+        record, decided = wal.decode_wal_record(data), store.read_decision_by_seq(project, seq)
         if record.prev_record_hash != previous or decided is None:
             raise CorruptDataError(f"{project} seq {seq} does not continue the chain of records")
         previous, dr_id = wal.compute_record_hash(data), decode_decision_id(decided)
         ledger = idempotency.advance_ledger_digest(
             ledger, record.idem_key, idempotency.build_ledger_entry(record, previous, dr_id)
         )
-        submitted = store.submission(project, seq) if record.transition_name in submission.SUBMITTING else None
+        submitted = (
+            store.submission(project, seq) if record.transition_name in submission.SUBMITTING_TRANSITIONS else None
+        )
         stamp_ms, state_hash = record.timestamp // 1000, record.state_post_hash
         ends = RemovedRecords(seq, record.index, stamp_ms, record.hlc, previous, dr_id, state_hash, ledger)
         yield StoredStep(data, decided, submitted), ends

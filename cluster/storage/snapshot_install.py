@@ -37,15 +37,15 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.hashing import digest_file
 from swoosh.snapshot import SnapshotManifest
 
-FIRST_STORE = "store"
-CURRENT_NAME = "CURRENT_STORE"
-INCOMING_NAME = "incoming"
-OFFER_NAME = "offer"
-READY_NAME = "install.ready"
-READ_BYTES = 1 << 20
+FIRST_STORE_NAME = "store"
+CURRENT_STORE_FILE_NAME = "CURRENT_STORE"
+INCOMING_DIRECTORY_NAME = "incoming"
+OFFER_FILE_NAME = "offer"
+READY_MARKER_FILE_NAME = "install.ready"
+READ_CHUNK_BYTES = 1 << 20
 
-_STORE = re.compile(r"store(-(?P<number>[1-9]\d{0,8}))?")
-_FILE = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
+_STORE_NAME_REGEX = re.compile(r"store(-(?P<number>[1-9]\d{0,8}))?")
+_CHECKPOINT_FILE_NAME_REGEX = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
 
 _log = structlog.get_logger(__name__)
 
@@ -53,10 +53,11 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def in_thread(work: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
-    """Turn a function that works on `incoming` into a coroutine that runs it in a thread.
+def wrap_in_thread(work: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
+    """Wrap ``work``, a blocking function that handles the files of an incoming snapshot, in a coroutine function that
+    runs it in a thread.
 
-    If the caller is cancelled, the thread still runs to its end. An error of the disk ends the process.
+    If the caller is cancelled, the thread still runs to its end. A disk error ends the process.
     """
 
     @wraps(work)
@@ -70,7 +71,7 @@ def in_thread(work: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
 
 
 class SnapshotFile(msgspec.Struct, frozen=True, array_like=True):
-    """One file of a checkpoint: its name, its length in bytes, and the `sha256-…` of its content."""
+    """Describes one file of a snapshot by its name, its length in bytes, and the `sha256-…` digest of its content."""
 
     name: str
     size: int
@@ -78,16 +79,21 @@ class SnapshotFile(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SnapshotOffer(msgspec.Struct, frozen=True):
-    """A snapshot that a peer offers for download: the peer's name, the snapshot's manifest, and its files."""
+    """Describes a snapshot that a peer offers for download: the peer's name, the snapshot's manifest, and the
+    snapshot's files.
+    """
 
     donor: str
     manifest: SnapshotManifest
     files: tuple[SnapshotFile, ...]
 
     def check_file_names(self) -> None:
-        """Raise Corrupt if a file name cannot belong to a checkpoint, so that no name points to another directory."""
+        """Raise CorruptDataError if the offer has a file name that cannot belong to a RocksDB checkpoint.
+
+        This ensures that no name points into another directory.
+        """
         names = [file.name for file in self.files]
-        bad = [name for name in names if not _FILE.fullmatch(name) or name == OFFER_NAME]
+        bad = [name for name in names if not _CHECKPOINT_FILE_NAME_REGEX.fullmatch(name) or name == OFFER_FILE_NAME]
         if bad or len(set(names)) != len(names) or min((file.size for file in self.files), default=-1) < 0:
             raise CorruptDataError(
                 f"the offer from {self.donor} contains file names that are not allowed: {names[:20]}"
@@ -95,74 +101,83 @@ class SnapshotOffer(msgspec.Struct, frozen=True):
 
 
 class ReadyMarker(msgspec.Struct, frozen=True):
-    """The content of `install.ready`: the state that was received, and the name its store will have."""
+    """Holds the content of the file `install.ready`: the manifest of the received snapshot, and the directory name
+    that the snapshot will have as the node's store.
+    """
 
     manifest: SnapshotManifest
     store: str
 
 
-def current_store_path(data: Path) -> Path:
-    """Return the directory of the store in use, whether or not it exists."""
+def find_current_store_path(data: Path) -> Path:
+    """Return the directory of the store that the node uses, within the data directory ``data``.
+
+    The store's directory need not exist.
+    """
     try:
-        name = (data / CURRENT_NAME).read_text(encoding="utf-8").strip()
+        name = (data / CURRENT_STORE_FILE_NAME).read_text(encoding="utf-8").strip()
     except FileNotFoundError:
-        return data / FIRST_STORE
+        return data / FIRST_STORE_NAME
     except (OSError, UnicodeDecodeError) as error:
         exits.exit_fatally(ExitCode.DAMAGED, "the name of the store in use cannot be read", error=str(error))
-    if not _STORE.fullmatch(name):
-        exits.exit_fatally(ExitCode.DAMAGED, f"{CURRENT_NAME} does not name a store", name=name[:80])
+    if not _STORE_NAME_REGEX.fullmatch(name):
+        exits.exit_fatally(ExitCode.DAMAGED, f"{CURRENT_STORE_FILE_NAME} does not name a store", name=name[:80])
     return data / name
 
 
-class DirectoryInbox:
-    """Receives a peer's checkpoint into a node's data directory, and makes it the store at the next start.
+class DiskSnapshotInbox:
+    """Receives a peer's snapshot into a node's data directory, and makes the snapshot the node's store at the next
+    start.
 
     Args:
-        check: returns None if the checkpoint in a directory is the state that its manifest describes, else what is
-            wrong. It takes seconds, so it must not run on the event loop.
+        check: returns None if the snapshot in a directory has the state that its manifest describes, and otherwise a
+            description of the problem. It takes seconds, so it must not run on the event loop.
     """
 
     def __init__(self, data: Path, check: Callable[[Path, SnapshotManifest], Awaitable[str | None]]) -> None:
         self._data, self._check = data, check
-        self._incoming = data / INCOMING_NAME
+        self._incoming = data / INCOMING_DIRECTORY_NAME
 
     # --- receiving ----------------------------------------------------------------------------------------------------
 
-    def current_offer(self) -> SnapshotOffer | None:
+    def read_current_offer(self) -> SnapshotOffer | None:
         """Return the offer of the checkpoint being received, or None if there is none or some of its files are gone."""
         try:
-            offer = msgspec.json.decode((self._incoming / OFFER_NAME).read_bytes(), type=SnapshotOffer)
+            offer = msgspec.json.decode((self._incoming / OFFER_FILE_NAME).read_bytes(), type=SnapshotOffer)
         except (OSError, *DECODE_OR_DEPTH_ERRORS):
             return None
         return offer if all((self._incoming / file.name).exists() for file in offer.files) else None
 
-    @in_thread
+    @wrap_in_thread
     def start_download(self, offer: SnapshotOffer) -> None:
-        """Prepare to receive this checkpoint. An earlier one is removed."""
-        self._clear()
+        """Create empty files for the snapshot that ``offer`` describes, after removing any earlier download."""
+        self._remove_incoming_directories()
         self._incoming.mkdir()
         for file in offer.files:
             (self._incoming / file.name).touch()
-        kv.replace_file(self._incoming / OFFER_NAME, msgspec.json.encode(offer))
+        kv.replace_file(self._incoming / OFFER_FILE_NAME, msgspec.json.encode(offer))
 
-    def received_size(self, name: str) -> int:
-        """Return how many bytes of a file have been received."""
+    def get_received_bytes(self, name: str) -> int:
+        """Return how many bytes of the incoming snapshot's file ``name`` have been received."""
         return (self._incoming / name).stat().st_size
 
-    @in_thread
+    @wrap_in_thread
     def append(self, name: str, data: bytes) -> None:
         with (self._incoming / name).open("ab") as file:
             file.write(data)
 
     async def verify(self, offer: SnapshotOffer) -> str | None:
-        """Check that all files, and the state in them, match the offer. Return None, or what is wrong."""
+        """Check that the received files, and the state in them, match ``offer``.
+
+        Return None if they do, and otherwise a description of the mismatch.
+        """
         for file in offer.files:
-            actual_digest = await in_thread(hash_file)(self._incoming / file.name)
+            actual_digest = await wrap_in_thread(hash_file)(self._incoming / file.name)
             if actual_digest != file.sha256:
                 return f"{file.name} has {actual_digest}; the offer says {file.sha256}"
         return await self._check(self._incoming, offer.manifest)
 
-    @in_thread
+    @wrap_in_thread
     def mark_ready(self, offer: SnapshotOffer) -> None:
         """Sync all received files, and then mark the checkpoint durably as ready to be installed."""
         for file in offer.files:
@@ -171,41 +186,51 @@ class DirectoryInbox:
         kv.sync_directory(self._data)
         exits.failpoint("install.synced")
         kv.replace_file(
-            self._data / READY_NAME, msgspec.json.encode(ReadyMarker(offer.manifest, self._next_store_name()))
+            self._data / READY_MARKER_FILE_NAME,
+            msgspec.json.encode(ReadyMarker(offer.manifest, self._choose_next_store_name())),
         )
         exits.failpoint("install.ready")
 
-    def _next_store_name(self) -> str:
-        number = _STORE.fullmatch(current_store_path(self._data).name)["number"]  # type: ignore[index]
-        return f"{FIRST_STORE}-{int(number or 0) + 1}"
+    def _choose_next_store_name(self) -> str:
+        number = _STORE_NAME_REGEX.fullmatch(find_current_store_path(self._data).name)["number"]  # type: ignore[index]
+        return f"{FIRST_STORE_NAME}-{int(number or 0) + 1}"
 
     async def discard(self) -> None:
         """Remove the checkpoint being received."""
-        await in_thread(self._clear)()
+        await wrap_in_thread(self._remove_incoming_directories)()
 
-    def _clear(self) -> None:
-        """Remove the checkpoint being received, and copies beside it that an interrupted check has left."""
-        for path in self._data.glob(f"{INCOMING_NAME}*"):
+    def _remove_incoming_directories(self) -> None:
+        """Remove the directory of the snapshot being received, and any copies of it that an interrupted check has
+        left.
+        """
+        for path in self._data.glob(f"{INCOMING_DIRECTORY_NAME}*"):
             shutil.rmtree(path, ignore_errors=True)
 
     # --- at the next start --------------------------------------------------------------------------------------------
 
-    def ready_manifest(self) -> SnapshotManifest | None:
-        """Return the manifest of the checkpoint that the next start will make the store, or None."""
+    def read_ready_manifest(self) -> SnapshotManifest | None:
+        """Return the manifest of the fully received snapshot that becomes the node's store at the next start, or
+        None if there is none.
+        """
         ready = self._read_ready_marker()
         return None if ready is None else ready.manifest
 
-    def is_moved(self) -> bool:
-        """Return whether the ready checkpoint has already got this node's log, term and vote, and its name as a
-        store."""
+    def is_snapshot_moved_into_place(self) -> bool:
+        """Return whether the fully received snapshot has already been renamed from `incoming` to its store directory.
+
+        If so, it already contains this node's log, term and vote.
+        """
         ready = self._read_ready_marker()
         return ready is not None and not self._incoming.exists() and (self._data / ready.store).exists()
 
-    def open_current(self) -> RocksKeyValue:
-        return RocksKeyValue.open(current_store_path(self._data))
+    def open_current_store(self) -> RocksKeyValue:
+        return RocksKeyValue.open(find_current_store_path(self._data))
 
-    def open_incoming(self) -> RocksKeyValue:
-        """Open the ready checkpoint. Raise Corrupt if files are missing or damaged, so that it is fetched again."""
+    def open_incoming_store(self) -> RocksKeyValue:
+        """Open the fully received snapshot as a store.
+
+        Raise CorruptDataError if files are missing or damaged, so that the snapshot is fetched again.
+        """
         try:
             with exits.raise_instead_of_exiting():
                 return RocksKeyValue.open(self._incoming)
@@ -217,31 +242,34 @@ class DirectoryInbox:
             exits.exit_fatally(stop.code, stop.reason, **stop.facts)
 
     def switch_store(self) -> None:
-        """Make the ready checkpoint the store, durably, and remove the old one."""
+        """Make the fully received snapshot the node's store, durably, and remove the old store."""
         ready = self._read_ready_marker()
         assert ready is not None
         if self._incoming.exists():
-            (self._incoming / OFFER_NAME).unlink(missing_ok=True)
+            (self._incoming / OFFER_FILE_NAME).unlink(missing_ok=True)
             self._incoming.rename(self._data / ready.store)
             kv.sync_directory(self._data)
         exits.failpoint("install.renamed")
-        kv.replace_file(self._data / CURRENT_NAME, ready.store.encode())
+        kv.replace_file(self._data / CURRENT_STORE_FILE_NAME, ready.store.encode())
         exits.failpoint("install.switched")
         for path in self._data.iterdir():
-            if _STORE.fullmatch(path.name) and path.name != ready.store:
+            if _STORE_NAME_REGEX.fullmatch(path.name) and path.name != ready.store:
                 _remove_old_store(path)
         exits.failpoint("install.removed")
-        self.remove_ready()
+        self.remove_ready_snapshot()
 
-    def remove_ready(self) -> None:
-        """Remove the ready checkpoint. `install.ready` is removed first, so that it never names missing files."""
-        (self._data / READY_NAME).unlink()
+    def remove_ready_snapshot(self) -> None:
+        """Remove the fully received snapshot and its marker `install.ready`.
+
+        The marker is removed first, so that it never refers to missing files.
+        """
+        (self._data / READY_MARKER_FILE_NAME).unlink()
         kv.sync_directory(self._data)
         exits.failpoint("install.withdrawn")
-        self._clear()
+        self._remove_incoming_directories()
 
     def _read_ready_marker(self) -> ReadyMarker | None:
-        path = self._data / READY_NAME
+        path = self._data / READY_MARKER_FILE_NAME
         try:
             return msgspec.json.decode(path.read_bytes(), type=ReadyMarker)
         except FileNotFoundError:
@@ -251,19 +279,25 @@ class DirectoryInbox:
 
 
 def _remove_old_store(store: Path) -> None:
-    """Remove a store that is not in use any more. An operator may have made it a link, or mounted a disk there."""
+    """Remove a store that is no longer in use, and only log a failure.
+
+    The store's directory may be a symbolic link or a mount point that an operator has set up.
+    """
     try:
         store.unlink() if store.is_symlink() else shutil.rmtree(store)
     except OSError as error:
         _log.warning("an old store cannot be removed", path=str(store), error=str(error))
 
 
-class MemoryInbox:
-    """An in-memory replacement for `DirectoryInbox`. It holds the node's store, and outlives the node.
+class MemorySnapshotInbox:
+    """Replaces `DiskSnapshotInbox` in tests and simulations.
+
+    It holds the node's in-memory store, and outlives the node.
 
     Args:
         make: creates an empty store.
-        check: as in `DirectoryInbox`, but it gets the received store.
+        check: gets the received store and its manifest, and returns None if they match, and otherwise a description of
+            the problem.
     """
 
     def __init__(
@@ -286,13 +320,13 @@ class MemoryInbox:
         if self._manifest is None:
             self._offer, self._files, self._arrived = None, {}, None
 
-    def current_offer(self) -> SnapshotOffer | None:
+    def read_current_offer(self) -> SnapshotOffer | None:
         return self._offer
 
     async def start_download(self, offer: SnapshotOffer) -> None:
         self._offer, self._files, self._arrived = offer, {file.name: b"" for file in offer.files}, None
 
-    def received_size(self, name: str) -> int:
+    def get_received_bytes(self, name: str) -> int:
         return len(self._files[name])
 
     async def append(self, name: str, data: bytes) -> None:
@@ -302,7 +336,7 @@ class MemoryInbox:
         for file in offer.files:
             if digest_file([self._files[file.name]]) != file.sha256:
                 return f"{file.name} differs from the offer"
-        return self._check(self.open_incoming(), offer.manifest)
+        return self._check(self.open_incoming_store(), offer.manifest)
 
     async def mark_ready(self, offer: SnapshotOffer) -> None:
         exits.failpoint("install.synced")
@@ -312,16 +346,16 @@ class MemoryInbox:
     async def discard(self) -> None:
         self._offer, self._files, self._arrived = None, {}, None
 
-    def ready_manifest(self) -> SnapshotManifest | None:
+    def read_ready_manifest(self) -> SnapshotManifest | None:
         return self._manifest
 
-    def is_moved(self) -> bool:
+    def is_snapshot_moved_into_place(self) -> bool:
         return False
 
-    def open_current(self) -> MemoryKeyValue:
+    def open_current_store(self) -> MemoryKeyValue:
         return self.store
 
-    def open_incoming(self) -> MemoryKeyValue:
+    def open_incoming_store(self) -> MemoryKeyValue:
         if self._arrived is None:
             arrived = self._make()
             for data in self._files.values():
@@ -330,34 +364,40 @@ class MemoryInbox:
         return self._arrived
 
     def switch_store(self) -> None:
-        self.store = self.open_incoming()
+        self.store = self.open_incoming_store()
         exits.failpoint("install.switched")
-        self.remove_ready()
+        self.remove_ready_snapshot()
 
-    def remove_ready(self) -> None:
+    def remove_ready_snapshot(self) -> None:
         self._offer, self._files, self._arrived, self._manifest = None, {}, None, None
 
 
-SnapshotInbox = DirectoryInbox | MemoryInbox
-"""Receives one checkpoint at a time, and makes it the store at the next start."""
+SnapshotInbox = DiskSnapshotInbox | MemorySnapshotInbox
+"""Receives one snapshot at a time from a peer, and makes that snapshot the node's store at the next start."""
 
 
 def hash_file(path: Path) -> str:
     """Return the digest of a file's content, in the form `sha256-…`."""
     with path.open("rb") as file:
-        return digest_file(iter(lambda: file.read(READ_BYTES), b""))
+        return digest_file(iter(lambda: file.read(READ_CHUNK_BYTES), b""))
 
 
-async def describe_files(directory: Path, names: Iterable[str]) -> tuple[SnapshotFile, ...]:
-    """Return the size and digest of each named file below a directory. Raise OSError if one has been removed."""
+async def describe_snapshot_files(directory: Path, names: Iterable[str]) -> tuple[SnapshotFile, ...]:
+    """Return the size and digest of each file in ``names`` below ``directory``.
+
+    Raise OSError if a file has been removed.
+    """
     paths = [(name, directory / name) for name in names]
     return await asyncio.to_thread(
         lambda: tuple(SnapshotFile(name, path.stat().st_size, hash_file(path)) for name, path in paths)
     )
 
 
-async def read_chunk(path: Path, offset: int, size: int) -> bytes:
-    """Read up to `size` bytes of a file from an offset on, in a thread. Raise OSError if it has been removed."""
+async def read_file_chunk(path: Path, offset: int, size: int) -> bytes:
+    """Read up to `size` bytes of a file, starting at ``offset``, in a thread.
+
+    Raise OSError if the file has been removed.
+    """
 
     def read() -> bytes:
         with path.open("rb") as file:

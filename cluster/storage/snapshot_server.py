@@ -13,15 +13,18 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from cluster.runtime.clock import Clock
-from cluster.storage.snapshot_install import READ_BYTES, SnapshotFile, SnapshotOffer
+from cluster.storage.snapshot_install import READ_CHUNK_BYTES, SnapshotFile, SnapshotOffer
 from swoosh.snapshot import SnapshotManifest
 
-LOAN_SECONDS = 60.0
-"""A borrower that has sent no request for this long has found another donor, or has died."""
+LOAN_TIMEOUT_SECONDS = 60.0
+"""Sets how long a snapshot stays reserved for a downloading peer that sends no request.
+
+After this time, the peer is assumed to have died or to be downloading from another node.
+"""
 
 
 class SnapshotSource(Protocol):
-    """The methods that a storage of snapshots needs so that peers can download from it (see snapshots.py)."""
+    """Declares the methods that a snapshot storage must have so that peers can download from it (see snapshots.py)."""
 
     def manifests(self) -> list[SnapshotManifest]: ...
 
@@ -36,7 +39,9 @@ class SnapshotSource(Protocol):
 
 @dataclass(slots=True)
 class SnapshotLoan:
-    """A snapshot that a peer is downloading: the peer, the snapshot's index, and its files in reading order."""
+    """Records a peer's download of a snapshot: the peer, the snapshot's log index, the time at which the
+    reservation expires, and the snapshot's files in reading order.
+    """
 
     peer: str
     index: int
@@ -44,7 +49,7 @@ class SnapshotLoan:
     files: tuple[SnapshotFile, ...] = ()
 
     def is_last_chunk(self, name: str, end: int) -> bool:
-        """Return whether a read of this file up to the offset ``end`` completes the download."""
+        """Return whether reading the file ``name`` up to the offset ``end`` completes the download of the snapshot."""
         last = self.files[-1]
         return name == last.name and end >= last.size
 
@@ -59,23 +64,26 @@ class SnapshotDonor:
         """When a backup was last read to its end, or when the node started."""
 
     @property
-    def loan(self) -> SnapshotLoan | None:
-        """The current loan, or None."""
+    def active_loan(self) -> SnapshotLoan | None:
+        """Return the snapshot download that a peer has in progress, or None if there is none or it has expired."""
         if self._loan is not None and self._clock.monotonic() >= self._loan.until:
             self._loan = None
         return self._loan
 
     def is_lent(self, index: int) -> bool:
-        """Return whether a peer is reading this snapshot."""
-        return self.loan is not None and self.loan.index == index
+        """Return whether a peer is downloading the snapshot at the log index ``index``."""
+        return self.active_loan is not None and self.active_loan.index == index
 
-    def newest_manifest(self) -> SnapshotManifest | None:
+    def find_newest_manifest(self) -> SnapshotManifest | None:
         """Return the manifest of the newest snapshot, or None if there is none."""
         return max(self._shelf.manifests(), key=lambda manifest: manifest.last_applied_index, default=None)
 
     async def offer(self, peer: str, index: int) -> SnapshotOffer | None:
-        """Lend the snapshot at `index` to `peer`. Return None if it is gone, or if another peer is borrowing one."""
-        if self.loan is not None and self.loan.peer != peer:
+        """Reserve the snapshot at `index` for download by `peer`, and return its description.
+
+        Return None if the snapshot no longer exists, or if another peer is downloading a snapshot.
+        """
+        if self.active_loan is not None and self.active_loan.peer != peer:
             return None
         manifest = next((each for each in self._shelf.manifests() if each.last_applied_index == index), None)
         if manifest is None:
@@ -86,20 +94,21 @@ class SnapshotDonor:
         except BaseException:
             self._end_loan(loan)
             raise
-        loan.until = self._next_expiry()
+        loan.until = self._compute_loan_expiry()
         return SnapshotOffer(self._node, manifest, loan.files)
 
     async def read(self, peer: str, index: int, name: str, offset: int, size: int) -> bytes | None:
-        """Read a chunk of a file of the snapshot that is lent to `peer`.
+        """Read a chunk of the file ``name`` from the snapshot that `peer` is downloading.
 
-        Return no bytes after the end of the file, and None if the snapshot is not lent to this peer or was removed.
+        Return empty bytes after the end of the file. Return None if the snapshot is not reserved for `peer`, or was
+        removed.
         """
-        loan = self.loan
+        loan = self.active_loan
         if loan is None or (loan.peer, loan.index) != (peer, index) or name not in (file.name for file in loan.files):
             return None
-        loan.until = self._next_expiry()
+        loan.until = self._compute_loan_expiry()
         try:
-            piece = await self._shelf.read(index, name, offset, min(size, READ_BYTES))
+            piece = await self._shelf.read(index, name, offset, min(size, READ_CHUNK_BYTES))
         except OSError:  # an operator may remove snapshots to make room
             self._end_loan(loan)
             return None
@@ -109,11 +118,13 @@ class SnapshotDonor:
 
     @asynccontextmanager
     async def lend(self, borrower: str, index: int) -> AsyncIterator[SnapshotOffer | None]:
-        """Lend the snapshot at `index` for the duration of this block.
+        """Reserve the snapshot at `index` for ``borrower`` during the ``with`` block, and yield the snapshot's
+        description.
 
-        Unlike `offer`, this gives None during any other loan, even one to a borrower of the same name.
+        Yield None if the snapshot no longer exists or any download is in progress. Unlike `offer`, this method does so
+        even if the download belongs to a borrower of the same name.
         """
-        offer = None if self.loan is not None else await self.offer(borrower, index)
+        offer = None if self.active_loan is not None else await self.offer(borrower, index)
         loan = self._loan
         try:
             yield offer
@@ -122,13 +133,16 @@ class SnapshotDonor:
                 self._end_loan(loan)
 
     def cancel_loan(self) -> None:
-        """End the current loan, because its snapshot is being deleted. The borrower's next read fails."""
+        """End the snapshot download that is in progress, because the snapshot is being deleted.
+
+        The downloading peer's next read fails.
+        """
         self._loan = None
 
     def _end_loan(self, loan: SnapshotLoan) -> None:
-        """End a loan if it is still the current one, so that other peers can borrow."""
+        """End the download ``loan`` if it is still the active download, so that other peers can download a snapshot."""
         if self._loan is loan:
             self._loan = None
 
-    def _next_expiry(self) -> float:
-        return self._clock.monotonic() + LOAN_SECONDS
+    def _compute_loan_expiry(self) -> float:
+        return self._clock.monotonic() + LOAN_TIMEOUT_SECONDS

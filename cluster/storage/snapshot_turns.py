@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-SECTION_ENTRIES = 10_000
+LOG_SECTION_ENTRIES = 10_000
 
 
 class SnapshotSchedule(NamedTuple):
@@ -22,14 +22,16 @@ class SnapshotSchedule(NamedTuple):
 
     place: int = 0
     members: int = 1
-    section: int = SECTION_ENTRIES
+    section: int = LOG_SECTION_ENTRIES
 
-    def next_section_start(self, index: int) -> int:
-        """Return the first index of the section that follows the one with this entry."""
+    def compute_next_section_start(self, index: int) -> int:
+        """Return the first log index of the section after the section that contains the log index ``index``."""
         return (index // self.section + 1) * self.section
 
-    def members_ahead(self, index: int) -> int:
-        """Return how many members take the snapshot that is due at this entry before this member does."""
+    def count_members_ahead(self, index: int) -> int:
+        """Return how many other members take their turn before this member, for the snapshot that is due at the log
+        index ``index``.
+        """
         return (self.place - index // self.section) % self.members
 
     def should_replay(self, base: int, target: int) -> bool:
@@ -39,4 +41,4 @@ class SnapshotSchedule(NamedTuple):
         return any(section % self.members == self.place for section in sections)
 
 
-ALONE = SnapshotSchedule()
+SINGLE_MEMBER_SCHEDULE = SnapshotSchedule()

@@ -36,8 +36,8 @@ from cluster.runtime.exits import ExitCode
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue
-from cluster.storage.snapshot_install import SnapshotFile, hash_file, read_chunk
-from cluster.storage.snapshot_turns import ALONE, SnapshotSchedule
+from cluster.storage.snapshot_install import SnapshotFile, hash_file, read_file_chunk
+from cluster.storage.snapshot_turns import SINGLE_MEMBER_SCHEDULE, SnapshotSchedule
 from cluster.storage.store import Store
 from swoosh import snapshot
 from swoosh.chart import Chart
@@ -46,45 +46,55 @@ from swoosh.hashing import digest_file
 from swoosh.machine import Applied, Machine
 from swoosh.snapshot import SnapshotManifest
 
-KEPT = 2
+SNAPSHOTS_KEPT = 2
 MIN_INTERVAL_SECONDS = 60.0
-FIRST_AFTER_SECONDS = 15.0
-STALLED_SECONDS = 0.1
+FIRST_SNAPSHOT_DELAY_SECONDS = 15.0
+STALLED_WRITE_POLL_SECONDS = 0.1
 MANY_REMOVED, AFTER_REMOVAL_SECONDS = 20_000, 300.0
 """After retention has removed this many records, snapshots follow each other at this interval until none is left that
 shares the files with those records. The first one flushes the deletions, which starts the compaction."""
-MANIFEST_NAME = "manifest.json"
-CLEANED_NAME = "CLEANED"
-"""See purge.py. A snapshot has this file only if it was set aside and put back, and a peer must not get it."""
-_OURS = re.compile(r"\d+(\.tmp|\.reading-\d+)?")
-"""The name of a snapshot, of one that RocksDB was making, or of a copy made to read one."""
-_FILES = re.compile(
+MANIFEST_FILE_NAME = "manifest.json"
+CLEANED_MARKER_FILE_NAME = "CLEANED"
+"""Names the file that records the last project erasure after which a directory was cleaned up (see purge.py).
+
+A snapshot has this file only if it was set aside and put back. The file must not be sent to a peer.
+"""
+_SNAPSHOT_DIRECTORY_REGEX = re.compile(r"\d+(\.tmp|\.reading-\d+)?")
+"""Matches the directory name of a snapshot, of a snapshot that RocksDB has not finished, or of a temporary copy for
+reading a snapshot.
+"""
+_SNAPSHOT_FILE_NAME_REGEX = re.compile(
     r"\d+\.(sst|log|blob|dbtmp)|(MANIFEST|OPTIONS)-\d+(\.dbtmp)?|CURRENT|IDENTITY|LOCK|LOG(\.old\.\d+)?"
     r"|rocksdict-config\.json|manifest\.json(\.draft)?"
 )
-"""The names of all files in these."""
+"""Matches the name of every file that a snapshot's directory can contain."""
 
 _log = structlog.get_logger(__name__)
 
 SnapshotCheck = Callable[[Path | None, Path, bool], Awaitable[str | None]]
-"""Called with the previous snapshot (None if there is none), the newest, and whether to replay the log from one to the
-other. Returns what the newest contradicts, or None."""
+"""Checks a new snapshot.
+
+It takes the path of the previous snapshot (None if there is none), the path of the newest snapshot, and whether to
+replay the log between the two. It returns a description of any inconsistency in the newest snapshot, or None.
+"""
 
 
 class SnapshotTaker:
-    """Takes snapshots in the background, one at a time.
+    """Takes snapshots of the store in the background, one at a time.
 
     Args:
-        turns: where snapshots are due, and which of them this member replays.
-        min_interval: the minimum number of seconds between two snapshots.
-        first_after: seconds from the start to the first snapshot. A starting node has waiting callers to serve first.
-        apart: seconds between the snapshots of two members that the same entry makes due, or that start together.
-            Without it, all members would be busy with a snapshot at once, and callers would notice.
+        turns: says at which log indexes snapshots are due, and which sections of the log this member replays.
+        min_interval: is the minimum number of seconds between two snapshots.
+        first_after: is the number of seconds from the node's start to the first snapshot. A starting node has waiting
+            callers to serve first.
+        apart: is the number of seconds between the snapshots of two members. Without this delay, all members would take
+            a snapshot at once, and callers would notice.
         check: examines each new snapshot.
-        on_contradiction: called with what a check found. It does not return: the node must not go on.
-        is_lent: whether a peer is reading the snapshot at an index.
-        recall: ends such a loan.
-        may_write: False while a write would have to wait for a slow sync.
+        on_contradiction: is called with the inconsistency that a check has found. It does not return, because the node
+            must stop.
+        is_lent: returns whether a peer is downloading the snapshot at an index.
+        recall: ends a peer's download.
+        may_write: returns False while a write would have to wait for a slow sync.
     """
 
     def __init__(
@@ -94,9 +104,9 @@ class SnapshotTaker:
         chart: Chart,
         clock: Clock,
         *,
-        turns: SnapshotSchedule = ALONE,
+        turns: SnapshotSchedule = SINGLE_MEMBER_SCHEDULE,
         min_interval: float = MIN_INTERVAL_SECONDS,
-        first_after: float = FIRST_AFTER_SECONDS,
+        first_after: float = FIRST_SNAPSHOT_DELAY_SECONDS,
         apart: float = 0.0,
         check: SnapshotCheck | None = None,
         on_contradiction: Callable[[str], Awaitable[None]] | None = None,
@@ -111,7 +121,7 @@ class SnapshotTaker:
         self._kept = shelf.manifests()
         self._first_after, self._apart = first_after, apart
         self._scheduled: TimerHandle | None = None
-        self._due = turns.next_section_start(self._newest_index)
+        self._due = turns.compute_next_section_start(self._newest_index)
         self._removed = 0
         self._requested = asyncio.Event()
         self._may_take = asyncio.Event()
@@ -131,12 +141,15 @@ class SnapshotTaker:
 
     @property
     def newest(self) -> SnapshotManifest | None:
-        """The manifest of the newest snapshot, or None."""
+        """Return the manifest of the newest snapshot, or None if there is no snapshot."""
         return self._kept[-1] if self._kept else None
 
     @property
-    def check_running_s(self) -> float:
-        """How long the current check has been running; 0 between checks. The log cannot be shortened meanwhile."""
+    def check_elapsed_seconds(self) -> float:
+        """Return how long the current snapshot check has been running, or 0 if none is running.
+
+        The Raft log cannot be compacted during a check.
+        """
         return 0.0 if self._check_began is None else self._clock.monotonic() - self._check_began
 
     @property
@@ -148,46 +161,61 @@ class SnapshotTaker:
         return list(self._kept)
 
     def on_applied(self, applied: Applied) -> None:
-        """Schedule a snapshot for this member's turn if the applied entry makes one due, and count removed records."""
+        """Handle an applied log entry.
+
+        If the entry makes a snapshot due, schedule the snapshot for this member's turn. Also count the old records that
+        the entry has removed.
+        """
         index = applied.position.index
         entered_reverb = any(record.transition_name in self._reverb_transitions for record, _ in applied.records)
         if (entered_reverb or index >= self._due) and self._scheduled is None:
-            self._scheduled = self._clock.call_later(self._seconds_until_turn(index), self.request)
+            self._scheduled = self._clock.call_later(self._compute_seconds_until_turn(index), self.request)
         self._removed += sum(each.upto - each.after for each in applied.removals if not each.is_erasure)
 
-    def _seconds_until_turn(self, index: int) -> float:
-        return self._apart * self.turns.members_ahead(index)
+    def _compute_seconds_until_turn(self, index: int) -> float:
+        return self._apart * self.turns.count_members_ahead(index)
 
     def request(self) -> None:
-        """Ask for a snapshot. It is taken when the one before is checked and the minimum interval has passed."""
+        """Ask for a snapshot.
+
+        It is taken once the previous snapshot has been checked and the minimum interval has passed.
+        """
         self._requested.set()
 
     def force(self) -> None:
-        """Ask for a snapshot that waits only for the minimum interval and not for a check, as a backup needs it."""
+        """Ask for a snapshot that waits only for the minimum interval, and not for the check of the previous snapshot.
+
+        Backups need such a snapshot.
+        """
         self._requested.set()
         self._may_take.set()
 
     async def run(self, machine: Machine) -> None:
         """Take a snapshot soon after the start, and then whenever one is asked for, until cancelled."""
-        await self._clock.sleep(self._first_after + self._seconds_until_turn(machine.position.index))
+        await self._clock.sleep(self._first_after + self._compute_seconds_until_turn(machine.position.index))
         self.force()
-        await run_until_first_ends(self._keep_taking(machine), self._keep_checking(), self._replace_after_removals())
+        await run_until_first_ends(
+            self._keep_taking_snapshots(machine),
+            self._keep_checking_snapshots(),
+            self._request_snapshots_after_removals(),
+        )
 
-    async def _replace_after_removals(self) -> None:
-        """Request new snapshots after retention has removed many records, until cancelled.
+    async def _request_snapshots_after_removals(self) -> None:
+        """Request new snapshots whenever retention has removed many old records. Run until cancelled.
 
-        A quiet node takes snapshots rarely, and its old ones would hold on to the disk space of the removed records.
+        A quiet node takes snapshots rarely, and its old snapshots would keep the disk space of the removed records in
+        use.
         """
         wanted = 0
         while True:
             await self._clock.sleep(AFTER_REMOVAL_SECONDS)
             if self._removed >= MANY_REMOVED:
-                wanted, self._removed = KEPT + 1, 0
+                wanted, self._removed = SNAPSHOTS_KEPT + 1, 0
             if wanted:
                 wanted -= 1
                 self.request()
 
-    async def _keep_taking(self, machine: Machine) -> None:
+    async def _keep_taking_snapshots(self, machine: Machine) -> None:
         while True:
             await self._requested.wait()
             await self._may_take.wait()
@@ -197,20 +225,20 @@ class SnapshotTaker:
             self._taken.set()
             await self._clock.sleep(self._min_interval)
 
-    async def _keep_checking(self) -> None:
+    async def _keep_checking_snapshots(self) -> None:
         while True:
             await self._taken.wait()
             self._taken.clear()
-            if self._newest_index > self.verified and not await self._check_newest():
+            if self._newest_index > self.verified and not await self._check_newest_snapshot():
                 continue
             await self._replaced.wait_for_wakeup(self._clock, self._min_interval)
             if not self._taken.is_set():
                 self._may_take.set()
 
-    async def _check_newest(self) -> bool:
-        """Check the newest snapshot against the last one that was checked, which also covers any in between.
+    async def _check_newest_snapshot(self) -> bool:
+        """Check the newest snapshot against the last checked snapshot, which also covers any snapshots in between.
 
-        Return False if the snapshot was replaced before the check had ended.
+        Return True if the check has finished, and False if the snapshot was replaced before that.
         """
         if self._is_replacing:
             return False
@@ -233,10 +261,11 @@ class SnapshotTaker:
         return True
 
     @asynccontextmanager
-    async def replace_all(self, machine: Machine) -> AsyncIterator[None]:
-        """Delete all snapshots, also those that a check or a peer is reading, and take a new one after the block.
+    async def replace_all_snapshots(self, machine: Machine) -> AsyncIterator[None]:
+        """Delete all snapshots, even those that a check or a peer is reading, and take a new snapshot after the
+        ``with`` block.
 
-        No check runs within the block, so nothing writes to the history.
+        No snapshot check runs within the block, so nothing writes to the history of old log entries.
         """
         async with self._lock:
             self._is_replacing = self._was_replaced = True
@@ -247,34 +276,36 @@ class SnapshotTaker:
                 await self._shelf.clear()
                 self._recall()  # a peer may have borrowed one meanwhile
                 yield
-                await self._take_locked(machine)
+                await self._take_snapshot_under_lock(machine)
             finally:
                 self._is_replacing = False
                 self._taken.set()
                 self._replaced.wake()
 
     async def take(self, machine: Machine) -> SnapshotManifest:
-        """Take a snapshot now. If nothing was applied since the newest one, return that one instead.
+        """Take a snapshot now, and return its manifest.
 
-        ``machine`` must be the one that commits to the store.
+        If no log entry was applied since the newest snapshot, return that snapshot's manifest instead.
+
+        ``machine`` must be the state machine that commits to the store.
         """
         async with self._lock:
-            return await self._take_locked(machine)
+            return await self._take_snapshot_under_lock(machine)
 
-    async def _take_locked(self, machine: Machine) -> SnapshotManifest:
-        self._due = self.turns.next_section_start(machine.position.index)
+    async def _take_snapshot_under_lock(self, machine: Machine) -> SnapshotManifest:
+        self._due = self.turns.compute_next_section_start(machine.position.index)
         if self._scheduled is not None:
             self._scheduled.cancel()
             self._scheduled = None
         await self._shelf.prepare(self._store.kv)
         while not self._may_write():
-            await self._clock.sleep(STALLED_SECONDS)
+            await self._clock.sleep(STALLED_WRITE_POLL_SECONDS)
         manifest = snapshot.build_manifest(machine, self._store.last_hlc)
         index = manifest.last_applied_index
         if self._kept and index <= self._newest_index:
             return self._kept[-1]
-        kept = [*(old for old in self._kept[: 1 - KEPT] if self._is_in_use(old.last_applied_index))]
-        kept += [*self._kept[1 - KEPT :], manifest]
+        kept = [*(old for old in self._kept[: 1 - SNAPSHOTS_KEPT] if self._is_in_use(old.last_applied_index))]
+        kept += [*self._kept[1 - SNAPSHOTS_KEPT :], manifest]
         self._store.save_snapshot_manifest(index, snapshot.encode(manifest), oldest=kept[0].last_applied_index)
         self._shelf.checkpoint(self._store.kv, index)
         exits.failpoint("snapshot.checkpoint")
@@ -296,9 +327,10 @@ class SnapshotTaker:
 
 
 class DiskSnapshotStorage:
-    """Stores snapshots on disk: one directory per snapshot, named by its index.
+    """Stores snapshots on disk, each in a directory that is named after its log index.
 
-    Other files in the directory are left alone: an operator may have configured a directory that is used for more.
+    Other files in the root directory are left alone, because an operator may have configured a directory that has other
+    uses too.
     """
 
     def __init__(self, root: Path) -> None:
@@ -310,7 +342,7 @@ class DiskSnapshotStorage:
         """The digests of files, by inode, size and time of change. Most files of a snapshot are in the next one too."""
         root.mkdir(parents=True, exist_ok=True)
         for path in root.iterdir():
-            if is_snapshot_directory(path) and not (path / MANIFEST_NAME).exists():
+            if is_snapshot_directory(path) and not (path / MANIFEST_FILE_NAME).exists():
                 shutil.rmtree(path, ignore_errors=True)  # a check that this node began before may remove it as well
 
     def path(self, index: int) -> Path:
@@ -320,7 +352,7 @@ class DiskSnapshotStorage:
         """Return the manifests of the complete snapshots, oldest first."""
         manifests = []
         for path in self._root.glob("*"):  # an operator may have removed the directory, too
-            if path.name.isdecimal() and (path / MANIFEST_NAME).exists():
+            if path.name.isdecimal() and (path / MANIFEST_FILE_NAME).exists():
                 try:
                     manifests.append(read_manifest(path))
                 except (CorruptDataError, OSError) as error:
@@ -333,10 +365,11 @@ class DiskSnapshotStorage:
         await self._run_in_thread(lambda: shutil.rmtree(store.staging, ignore_errors=True))  # a killed node left it
 
     def checkpoint(self, store: KeyValue, index: int) -> None:
-        """Create the hard links of a checkpoint.
+        """Create the snapshot at the log index ``index`` as a RocksDB checkpoint, which consists of hard links to the
+        store's files.
 
-        If the snapshots are on another file system, `finish` copies the files there later. RocksDB would copy them
-        itself, but the whole node would wait for that.
+        If the snapshots are on another file system than the store, `finish` copies the files there later. RocksDB could
+        copy them itself, but the whole node would have to wait for that.
         """
         assert isinstance(store, RocksKeyValue)
         self._root.mkdir(parents=True, exist_ok=True)
@@ -347,16 +380,18 @@ class DiskSnapshotStorage:
             self._staged = store.staging
 
     async def finish(self, manifest: SnapshotManifest, drop: list[int]) -> None:
-        """Make the snapshot complete and durable, and remove those at ``drop``."""
+        """Write the ``manifest`` that completes a new snapshot, sync the snapshot, and remove the old snapshots at
+        the log indexes in ``drop``. The work runs in a thread.
+        """
         await self._run_in_thread(lambda: self.finish_blocking(manifest, drop))
 
     async def clear(self) -> None:
-        """Remove all snapshots, and what is left of any, as far as that is possible."""
+        """Remove all snapshots, including incomplete snapshots. Ignore files that cannot be removed."""
 
         def remove() -> None:
             for path in list(filter(is_snapshot_directory, self._root.glob("*"))):
                 with suppress(OSError):
-                    (path / MANIFEST_NAME).unlink()
+                    (path / MANIFEST_FILE_NAME).unlink()
                 shutil.rmtree(path, ignore_errors=True)
 
         await self._run_in_thread(remove)
@@ -367,7 +402,9 @@ class DiskSnapshotStorage:
 
     def _describe_files(self, path: Path) -> tuple[SnapshotFile, ...]:
         listed, identities = list[SnapshotFile](), set[tuple[int, int, int]]()
-        for file in sorted(file for file in path.iterdir() if file.name not in (MANIFEST_NAME, CLEANED_NAME)):
+        for file in sorted(
+            file for file in path.iterdir() if file.name not in (MANIFEST_FILE_NAME, CLEANED_MARKER_FILE_NAME)
+        ):
             status = file.stat()
             identity = status.st_ino, status.st_size, status.st_mtime_ns
             digest = self._digests[identity] = self._digests.get(identity) or hash_file(file)
@@ -379,10 +416,10 @@ class DiskSnapshotStorage:
 
     async def read(self, index: int, name: str, offset: int, size: int) -> bytes:
         """Read up to ``size`` bytes of a snapshot's file, from an offset on."""
-        return await read_chunk(self.path(index) / name, offset, size)
+        return await read_file_chunk(self.path(index) / name, offset, size)
 
     async def wait_until_idle(self) -> None:
-        """Wait until the thread has finished its work on the store."""
+        """Wait until the background thread has finished its snapshot work on the store."""
         if self._working is not None:
             await self._working
 
@@ -391,7 +428,9 @@ class DiskSnapshotStorage:
         await asyncio.shield(self._working)  # a thread cannot be cancelled, so `wait_until_idle` still waits for it
 
     def finish_blocking(self, manifest: SnapshotManifest, drop: Sequence[int] = ()) -> None:
-        """Make the snapshot complete and durable and remove those at ``drop``, in the calling thread."""
+        """Write the ``manifest`` that completes a new snapshot, sync the snapshot, and remove the old snapshots at
+        the log indexes in ``drop``. The work runs in the calling thread.
+        """
         path = self.path(manifest.last_applied_index)
         try:
             if self._staged is not None:
@@ -400,11 +439,11 @@ class DiskSnapshotStorage:
                     kv.sync_file(Path(shutil.copyfile(file, path / file.name)))
                 shutil.rmtree(self._staged)
                 self._staged = None
-            kv.replace_file(path / MANIFEST_NAME, snapshot.encode(manifest))
+            kv.replace_file(path / MANIFEST_FILE_NAME, snapshot.encode(manifest))
             kv.sync_directory(self._root)
             for index in drop:
                 # Remove the manifest first: an interrupted removal must not look like a complete snapshot.
-                (self.path(index) / MANIFEST_NAME).unlink(missing_ok=True)
+                (self.path(index) / MANIFEST_FILE_NAME).unlink(missing_ok=True)
                 shutil.rmtree(self.path(index), ignore_errors=True)
         except OSError as error:
             exits.exit_fatally(ExitCode.DISK, "a snapshot cannot be written", path=str(path), error=str(error))
@@ -433,8 +472,8 @@ class MemorySnapshotStorage:
         store.checkpoint(self.path(index))
         self._taken[index] = store.checkpoints.pop(self.path(index))
 
-    def get_copy(self, index: int) -> MemoryKeyValue:
-        """Return the copy of the store that the snapshot at this index holds."""
+    def get_store_copy(self, index: int) -> MemoryKeyValue:
+        """Return the copy of the store that the snapshot at the log index ``index`` holds."""
         return self._taken[index]
 
     async def finish(self, manifest: SnapshotManifest, drop: list[int]) -> None:
@@ -457,15 +496,20 @@ class MemorySnapshotStorage:
 
 
 SnapshotStorage = DiskSnapshotStorage | MemorySnapshotStorage
-"""Where snapshots are stored: in a directory, or in memory."""
+"""Stores snapshots, either in a directory or in memory."""
 
 
 def is_snapshot_directory(path: Path) -> bool:
-    """Return whether a directory is a snapshot or the remains of one, and not the operator's with a similar name."""
+    """Return whether ``path`` is the directory of a complete or incomplete snapshot, as opposed to an unrelated
+    directory with a similar name.
+    """
     return (
-        _OURS.fullmatch(path.name) is not None
+        _SNAPSHOT_DIRECTORY_REGEX.fullmatch(path.name) is not None
         and path.is_dir()
-        and ((path / MANIFEST_NAME).exists() or all(_FILES.fullmatch(file.name) for file in path.glob("*")))
+        and (
+            (path / MANIFEST_FILE_NAME).exists()
+            or all(_SNAPSHOT_FILE_NAME_REGEX.fullmatch(file.name) for file in path.glob("*"))
+        )
     )
 
 
@@ -476,7 +520,7 @@ def read_manifest(path: Path) -> SnapshotManifest:
         OSError: the snapshot has no manifest.
         CorruptDataError: the manifest does not decode.
     """
-    return snapshot.decode_manifest((path / MANIFEST_NAME).read_bytes())
+    return snapshot.decode_manifest((path / MANIFEST_FILE_NAME).read_bytes())
 
 
 @contextmanager
@@ -489,7 +533,7 @@ def open_snapshot_store(path: Path) -> Iterator[RocksKeyValue]:
     copy.mkdir()
     try:
         for file in path.iterdir():
-            if file.name != MANIFEST_NAME:  # without a manifest, a copy left behind looks incomplete
+            if file.name != MANIFEST_FILE_NAME:  # without a manifest, a copy left behind looks incomplete
                 (os.link if file.suffix == ".sst" else shutil.copyfile)(file, copy / file.name)
         with closing(RocksKeyValue.open(copy)) as store:
             yield store
@@ -497,8 +541,10 @@ def open_snapshot_store(path: Path) -> Iterator[RocksKeyValue]:
         shutil.rmtree(copy)
 
 
-def remove_copies(directory: Path, process: int) -> None:
-    """Remove the temporary copies of snapshots that a killed process has left in a directory."""
+def remove_snapshot_copies(directory: Path, process: int) -> None:
+    """Remove the temporary copies of snapshots that the killed process with the id ``process`` has left in
+    ``directory``.
+    """
     for copy in directory.glob(f"*.reading-{process}"):
         shutil.rmtree(copy, ignore_errors=True)
 

@@ -1,12 +1,14 @@
-"""Stores the replicated state: the machine reads from it, and each applied entry is written to it in one batch.
+"""Stores the replicated state.
 
-The batch of an entry holds everything the entry changed, and its index. It is not synced, because the synced Raft log
-is the source of truth and both share one write-ahead log. So after a crash the store holds the state after *some*
-entry, and the log continues from there. An entry is never half applied and never applied twice.
+The state machine reads from the store, and each applied log entry is written to it in one batch.
 
-All data is checked when it is read. Each row has a checksum over its key and value, which shows that this row was
-written there. The state hash, recomputed from a project's rows, shows that no row is missing. A failed check raises
-``Corrupt``. This module must never repair data, and never judge a proposal.
+The batch of an entry holds everything the entry changed, and the entry's index. The batch is not synced, because the
+synced Raft log is the source of truth and both share one write-ahead log. So after a crash the store holds the state
+after *some* entry, and the log continues from there. An entry is never half applied and never applied twice.
+
+All data is checked when it is read. Each row has a checksum over its key and value, which shows that the value was
+written under that key. The state hash, recomputed from a project's rows, shows that no row is missing. A failed check
+raises ``CorruptDataError``. This module must never repair data, and never judge a proposal.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ import msgspec
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValue, KeyValueBatch
+from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch
 from swoosh import canonical, idempotency, state, submission
 from swoosh.entry import CheckpointItem, HashRequestItem, ObservedTimeItem, OutboxDeliveredItem, OutboxSkippedItem
 from swoosh.errors import DECODE_ERRORS, CorruptDataError
@@ -36,22 +38,22 @@ from swoosh.retention import RecordRemoval
 from swoosh.state import Erasure, Project, ProjectHeadRow, RemovedRecords, RetentionRegion, Row
 from swoosh.wal import WalRecord
 
-ORIGIN = Position(0, 0, 0)
-"""The position of a new store: before the first entry of the log."""
-REJECTIONS_KEPT = 10_000
-REJECTIONS_PER_SLICE = 256
-"""The number of refusals read and decoded at once; that takes about a millisecond."""
+INITIAL_POSITION = Position(0, 0, 0)
+"""Holds the log position of a new store, which is before the first entry of the log."""
+STORED_REFUSALS_MAX = 10_000
+REFUSALS_PER_SEARCH_STEP = 256
+"""Sets how many recorded refusals a search reads and decodes at once. That number takes about a millisecond."""
 
-_APPLIED = struct.Struct(">QQQQQ")  # index, term, stamp, HLC milliseconds, HLC counter
+_APPLIED_POSITION_STRUCT = struct.Struct(">QQQQQ")  # index, term, stamp, HLC milliseconds, HLC counter
 _CRC_BYTES = 4
 T = TypeVar("T")
 
 
-class Checkpoint(msgspec.Struct, frozen=True):
-    """The result of comparing the members' state hashes at the index ``at``, as the log records it.
+class StateHashCheckpoint(msgspec.Struct, frozen=True):
+    """Holds the result of comparing the members' state hashes at the log index ``at``.
 
-    It has the hash of a majority and the members that reported it, or no hash if there was no majority. ``stamp_us`` is
-    when the log recorded it.
+    ``cluster_hash`` is the hash that a majority reported, or empty if there was no majority. ``nodes`` are the members
+    that reported this hash. ``stamp_us`` is the time at which the log recorded the result.
     """
 
     at: int
@@ -69,26 +71,32 @@ class Divergence(msgspec.Struct, frozen=True):
 
 
 class _RefusalFields(msgspec.Struct):
-    """The fields of a refusal that a search needs."""
+    """Holds the fields by which recorded refusals can be searched."""
 
     project: str
     signer: str
 
 
 class _IdemKeyField(msgspec.Struct):
-    """The idempotency key of a WAL record. It is read from there because a Decision Record may have it redacted."""
+    """Decodes only the idempotency key of a WAL record.
+
+    The key is read from the WAL record because it may be redacted in the Decision Record.
+    """
 
     idem_key: str
 
 
 class _DecisionIdField(msgspec.Struct):
-    """The id of a Decision Record, which is the only field needed to find its row."""
+    """Decodes only the id of a Decision Record, which is the only field needed to find the record's row."""
 
     dr_id: str
 
 
 class FirstRecord(msgspec.Struct, frozen=True):
-    """The fields of a project's first WAL record that tell who created it. They stay when the record is removed."""
+    """Holds the fields of a project's first WAL record that tell who created the project.
+
+    The store keeps these fields when the record itself is removed.
+    """
 
     seq: int
     transition_name: str
@@ -107,18 +115,18 @@ class Store:
 
     def __init__(self, kv: KeyValue) -> None:
         self.kv = kv
-        self._position, self._last_hlc = self._read_applied()
-        self.checkpoint = self._read_document(layout.CHECKPOINT, Checkpoint)
+        self._position, self._last_hlc = self._read_applied_position()
+        self.checkpoint = self._read_document(layout.CHECKPOINT_KEY, StateHashCheckpoint)
         """The last state that a majority agreed on; None before the first."""
-        self.halt = self._read_document(layout.HALT, Checkpoint)
+        self.halt = self._read_document(layout.HALT_KEY, StateHashCheckpoint)
         """The last index at which no majority agreed, if none has agreed since; else None."""
-        self.divergence = self._read_document(layout.DIVERGED, Divergence)
+        self.divergence = self._read_document(layout.DIVERGENCE_KEY, Divergence)
         """This is set if the state was found to be wrong. No node may run on it then."""
-        self.erased_at = self._read_document(layout.ERASED, int) or 0
+        self.erased_at = self._read_document(layout.LAST_ERASURE_KEY, int) or 0
         """The log index of the newest erasure of a project; 0 before the first."""
-        self.observed_time = self._read_document(layout.OBSERVED_TIME, ObservedTimeItem)
+        self.observed_time = self._read_document(layout.OBSERVED_TIME_KEY, ObservedTimeItem)
         """How far leaders have lived through the log's time; None before the first retention period."""
-        newest = next(kv.iterate(Family.REJECTION, reverse=True), None)
+        newest = next(kv.iterate(ColumnFamily.REJECTION, reverse=True), None)
         self._refusals = 0 if newest is None else layout.decode_number(newest[0]) + 1
 
     @classmethod
@@ -130,20 +138,25 @@ class Store:
             position: the position of that state; ``ORIGIN`` for a new cluster.
             meta: documents kept beside the state; ``genesis`` is needed to verify the store by itself.
         """
-        if kv.get(Family.META, layout.APPLIED) is not None:
+        if kv.get(ColumnFamily.META, layout.APPLIED_POSITION_KEY) is not None:
             exits.exit_fatally(ExitCode.DAMAGED, "the store already holds a state")
         batch = KeyValueBatch()
         for name, document in meta.items():
-            _put_with_checksum(batch, Family.META, name.encode(), document)
+            _put_with_checksum(batch, ColumnFamily.META, name.encode(), document)
         _put_rows(batch, rows)
-        _put_with_checksum(batch, Family.META, layout.APPLIED, _pack_applied(position, ZERO_HLC))
+        _put_with_checksum(
+            batch, ColumnFamily.META, layout.APPLIED_POSITION_KEY, _pack_applied_position(position, ZERO_HLC)
+        )
         kv.write(batch, sync=True)
         return cls(kv)
 
     # --- writing ------------------------------------------------------------------------------------------------------
 
     def commit(self, applied: Applied) -> None:
-        """Write everything an entry changed, and its index, in one batch. Entries must come in order, each once."""
+        """Write everything that an applied log entry has changed, and the entry's index, in one batch.
+
+        The caller must pass each entry exactly once and in order.
+        """
         if applied.position.index != self._position.index + 1:
             exits.exit_fatally(
                 ExitCode.BUG,
@@ -158,133 +171,162 @@ class Store:
             self._remove_records(batch, removal, applied)
         _put_records(batch, applied)
         for forgotten in applied.forgotten:
-            batch.delete(Family.REGISTRY, layout.join_key(forgotten.kind, forgotten.subject))
+            batch.delete(ColumnFamily.REGISTRY, layout.join_key(forgotten.kind, forgotten.subject))
         for fact in applied.facts:
-            _put_with_checksum(batch, Family.REGISTRY, layout.join_key(fact.kind, fact.subject), canonical.encode(fact))
+            _put_with_checksum(
+                batch, ColumnFamily.REGISTRY, layout.join_key(fact.kind, fact.subject), canonical.encode(fact)
+            )
         for note in applied.notes:
             match note:
                 case CheckpointItem():
-                    self._put_checkpoint(batch, Checkpoint(*note, applied.position.stamp_us))
+                    self._put_checkpoint(batch, StateHashCheckpoint(*note, applied.position.stamp_us))
                 case OutboxDeliveredItem(outbox, upto):
                     for project, seq in upto:
-                        self._put_delivered(batch, outbox, project, seq)
+                        self._put_delivered_seq(batch, outbox, project, seq)
                 case OutboxSkippedItem(outbox, project, seq):
-                    self._put_delivered(batch, outbox, project, seq)
-                    row = layout.passed_over_key(outbox, project, seq)
-                    _put_with_checksum(batch, Family.OUTBOX, row, canonical.encode(tuple(note)))
+                    self._put_delivered_seq(batch, outbox, project, seq)
+                    row = layout.build_skipped_record_key(outbox, project, seq)
+                    _put_with_checksum(batch, ColumnFamily.OUTBOX, row, canonical.encode(tuple(note)))
                 case ObservedTimeItem():
                     self._put_observed_time(batch, note, applied.position)
                 case HashRequestItem():
                     pass  # nodes only report these; nothing is stored
-        _put_with_checksum(batch, Family.META, layout.APPLIED, _pack_applied(applied.position, last_hlc))
+        _put_with_checksum(
+            batch, ColumnFamily.META, layout.APPLIED_POSITION_KEY, _pack_applied_position(applied.position, last_hlc)
+        )
         self.kv.write(batch, sync=False)
         self._position, self._last_hlc = applied.position, last_hlc
 
     def _remove_records(self, batch: KeyValueBatch, removal: RecordRemoval, applied: Applied) -> None:
-        """Add to the batch the deletion of a project's removed records, with their decisions, keys and submissions."""
+        """Add to ``batch`` the deletion of the WAL records that ``removal`` covers, together with their Decision
+        Records, idempotency keys and submission records.
+        """
         project = removal.project
         if not removal.after:
             new = (data for record, data in applied.records if record.project == project)
             first = _decode_json("first record", self.record(project, 1) or next(new), FirstRecord)
-            _put_with_checksum(batch, Family.WAL, layout.first_signer_key(project), canonical.encode(first))
+            _put_with_checksum(batch, ColumnFamily.WAL, layout.build_first_signer_key(project), canonical.encode(first))
         if removal.is_erasure:
             self._erase_records(batch, removal, applied.position.index)
             return
         # Row by row: every later read would have to consult each deleted range, and these steps are frequent.
-        start, end = layout.record_key(project, removal.after + 1), layout.record_key(project, removal.upto + 1)
-        for key, data in self._iterate_rows(Family.DECISION, start, end):
-            batch.delete(Family.DECISION, key)
-            batch.delete(Family.DECISION, layout.decision_id_key(decode_decision_id(data)))
-        for key, data in self._iterate_rows(Family.WAL, start, end):
-            batch.delete(Family.WAL, key)
+        start, end = (
+            layout.build_record_key(project, removal.after + 1),
+            layout.build_record_key(project, removal.upto + 1),
+        )
+        for key, data in self._iterate_rows(ColumnFamily.DECISION, start, end):
+            batch.delete(ColumnFamily.DECISION, key)
+            batch.delete(ColumnFamily.DECISION, layout.build_decision_id_key(decode_decision_id(data)))
+        for key, data in self._iterate_rows(ColumnFamily.WAL, start, end):
+            batch.delete(ColumnFamily.WAL, key)
             idem_key = _decode_json("WAL record", data, _IdemKeyField).idem_key
             entry = self.ledger(project, idem_key)
             if entry is not None and entry.seq <= removal.upto:  # else it was used again after LEDGER_PRUNED
-                batch.delete(Family.LEDGER, layout.join_key(project, idem_key))
-        for key, _ in self._iterate_rows(Family.SUBMISSION, start, end):
-            batch.delete(Family.SUBMISSION, key)
+                batch.delete(ColumnFamily.LEDGER, layout.join_key(project, idem_key))
+        for key, _ in self._iterate_rows(ColumnFamily.SUBMISSION, start, end):
+            batch.delete(ColumnFamily.SUBMISSION, key)
 
     def _erase_records(self, batch: KeyValueBatch, removal: RecordRemoval, index: int) -> None:
-        """Add to the batch the deletion of all records of a project, however many there are.
+        """Add to ``batch`` the deletion of all records of an erased project, however many there are.
 
-        The rows that lead from the id of a Decision Record to its number stay: finding them would take too long, and
-        they have no text.
+        The index rows that map the id of a Decision Record to its sequence number are not deleted. Finding them would
+        take too long, and they contain no text.
         """
-        for family in (Family.WAL, Family.DECISION, Family.SUBMISSION, Family.LEDGER):
-            batch.delete_range(family, *layout.prefix_range(removal.project))
-        for key, data in self._iterate_rows(Family.OUTBOX, *layout.all_passed_over_range()):
+        for family in (ColumnFamily.WAL, ColumnFamily.DECISION, ColumnFamily.SUBMISSION, ColumnFamily.LEDGER):
+            batch.delete_range(family, *layout.build_prefix_range(removal.project))
+        for key, data in self._iterate_rows(ColumnFamily.OUTBOX, *layout.build_all_skipped_records_range()):
             if _decode_json("record passed over", data, OutboxSkippedItem).project == removal.project:
-                batch.delete(Family.OUTBOX, key)
-        _put_with_checksum(batch, Family.META, layout.ERASED, canonical.encode(index))
+                batch.delete(ColumnFamily.OUTBOX, key)
+        _put_with_checksum(batch, ColumnFamily.META, layout.LAST_ERASURE_KEY, canonical.encode(index))
         self.erased_at = index
 
     def _put_observed_time(self, batch: KeyValueBatch, note: ObservedTimeItem, position: Position) -> None:
-        """Record an observation, unless it is outdated, or was made with a clock that has been set back since."""
+        """Add to ``batch`` a leader's ``note`` of how much time it has observed.
+
+        Ignore the note if it is older than the stored note, or was made with a clock that has since been set back.
+        """
         known_ms = 0 if self.observed_time is None else self.observed_time.until_ms
         if known_ms <= note.until_ms <= position.stamp_us // 1000:
-            _put_with_checksum(batch, Family.META, layout.OBSERVED_TIME, msgspec.json.encode(note))
+            _put_with_checksum(batch, ColumnFamily.META, layout.OBSERVED_TIME_KEY, msgspec.json.encode(note))
             self.observed_time = note
 
-    def _put_delivered(self, batch: KeyValueBatch, outbox: str, project: str, seq: int) -> None:
-        """Record a delivery, but never lower the number: a later leader may not know what an earlier one delivered."""
-        if seq > self.delivered_seq(outbox, project):
-            _put_with_checksum(batch, Family.OUTBOX, layout.delivery_key(outbox, project), layout.encode_number(seq))
+    def _put_delivered_seq(self, batch: KeyValueBatch, outbox: str, project: str, seq: int) -> None:
+        """Add to ``batch`` that ``outbox`` has delivered the project's records up to ``seq``.
+
+        Never lower the stored sequence number, because a later leader may not know what an earlier leader has
+        delivered.
+        """
+        if seq > self.read_delivered_seq(outbox, project):
+            _put_with_checksum(
+                batch, ColumnFamily.OUTBOX, layout.build_delivery_key(outbox, project), layout.encode_number(seq)
+            )
 
     def mark_diverged(self, divergence: Divergence) -> None:
-        """Record durably that this state is wrong. Only replacing it with another node's state removes the mark."""
+        """Record durably that this node's state differs from the majority's state.
+
+        The mark goes away only when the store is replaced with another node's state.
+        """
         batch = KeyValueBatch()
-        _put_with_checksum(batch, Family.META, layout.DIVERGED, canonical.encode(divergence))
+        _put_with_checksum(batch, ColumnFamily.META, layout.DIVERGENCE_KEY, canonical.encode(divergence))
         self.kv.write(batch, sync=True)
         self.divergence = divergence
 
-    def _put_checkpoint(self, batch: KeyValueBatch, checkpoint: Checkpoint) -> None:
-        """Store a checkpoint unless a newer one is stored.
+    def _put_checkpoint(self, batch: KeyValueBatch, checkpoint: StateHashCheckpoint) -> None:
+        """Add to ``batch`` the result of a comparison of the members' state hashes, unless a newer result is already
+        stored.
 
-        One without a majority halts the cluster. One with a majority ends a halt that is not newer.
+        A result without a majority halts the cluster. A result with a majority ends any halt at the same or an earlier
+        log index.
         """
         if self.checkpoint is not None and checkpoint.at <= self.checkpoint.at:
             return
         if not checkpoint.cluster_hash:
             self.halt = checkpoint
-            _put_with_checksum(batch, Family.META, layout.HALT, canonical.encode(checkpoint))
+            _put_with_checksum(batch, ColumnFamily.META, layout.HALT_KEY, canonical.encode(checkpoint))
             return
         self.checkpoint = checkpoint
-        _put_with_checksum(batch, Family.META, layout.CHECKPOINT, canonical.encode(checkpoint))
+        _put_with_checksum(batch, ColumnFamily.META, layout.CHECKPOINT_KEY, canonical.encode(checkpoint))
         if self.halt is not None and self.halt.at <= checkpoint.at:
             self.halt = None
-            batch.delete(Family.META, layout.HALT)
+            batch.delete(ColumnFamily.META, layout.HALT_KEY)
 
     def record_refusal(self, refused: Refused, at_us: int, signer: str = "") -> None:
-        """Record a refusal for operators, on this node only and outside every hash.
+        """Record a refused proposal for operators. The record exists on this node only, and is part of no hash.
 
-        The oldest are dropped beyond ``REJECTIONS_KEPT``. ``at_us`` is this node's wall clock in microseconds,
-        ``signer`` a canonical principal. For an erased project, nothing that the caller has written is stored: an
-        agent that keeps trying would bring the erased text back.
+        Only the newest ``STORED_REFUSALS_MAX`` refusals are kept. ``at_us`` is this node's wall clock in microseconds,
+        and ``signer`` is a canonical principal. For an erased project, no text from the caller is stored, because an
+        agent that keeps retrying would bring the erased text back.
         """
-        if self.erased_at and self.erasure(refused.project) is not None:
+        if self.erased_at and self.read_erasure(refused.project) is not None:
             reasons = ("the project is erased, so no details are kept",)
             refused = Refused(refused.code, reasons, refused.project, refused.transition)
         document = msgspec.to_builtins(refused)
         del document["type"]
         batch = KeyValueBatch()
         note = canonical.encode({"at": at_us, "signer": signer, **document})
-        _put_with_checksum(batch, Family.REJECTION, layout.encode_number(self._refusals), note)
-        if self._refusals >= REJECTIONS_KEPT:
-            batch.delete(Family.REJECTION, layout.encode_number(self._refusals - REJECTIONS_KEPT))
+        _put_with_checksum(batch, ColumnFamily.REJECTION, layout.encode_number(self._refusals), note)
+        if self._refusals >= STORED_REFUSALS_MAX:
+            batch.delete(ColumnFamily.REJECTION, layout.encode_number(self._refusals - STORED_REFUSALS_MAX))
         self.kv.write(batch, sync=False)
         self._refusals += 1
 
-    def forget_refusals(self) -> None:
-        """Delete all recorded refusals, as after an erasure. A refusal that names no project may quote any project."""
+    def delete_all_refusals(self) -> None:
+        """Delete all recorded refusals.
+
+        The erasure of a project requires this, because even a refusal that names no project may quote text of the
+        erased project.
+        """
         batch = KeyValueBatch()
-        batch.delete_range(Family.REJECTION, b"", layout.encode_number(self._refusals + 1))
+        batch.delete_range(ColumnFamily.REJECTION, b"", layout.encode_number(self._refusals + 1))
         self.kv.write(batch, sync=False)
 
     def save_snapshot_manifest(self, index: int, manifest: bytes, *, oldest: int) -> None:
-        """Store the manifest of the snapshot that is about to be taken, and remove those below ``oldest``."""
+        """Store the manifest of the snapshot that is about to be taken at ``index``, and remove the stored
+        manifests with an index below ``oldest``.
+        """
         batch = KeyValueBatch()
-        _put_with_checksum(batch, Family.SNAPSHOT, layout.encode_number(index), manifest)
-        batch.delete_range(Family.SNAPSHOT, layout.encode_number(0), layout.encode_number(oldest))
+        _put_with_checksum(batch, ColumnFamily.SNAPSHOT, layout.encode_number(index), manifest)
+        batch.delete_range(ColumnFamily.SNAPSHOT, layout.encode_number(0), layout.encode_number(oldest))
         self.kv.write(batch, sync=False)
 
     # --- for the machine ----------------------------------------------------------------------------------------------
@@ -295,15 +337,19 @@ class Store:
 
     def projects(self) -> Iterator[tuple[str, ProjectHeadHashes]]:
         """Yield all projects in the order of their ids, with the hashes from their head rows."""
-        for key, data in self._iterate_rows(Family.HEAD):
+        for key, data in self._iterate_rows(ColumnFamily.HEAD):
             head = _decode_json("head row", data, dict[str, Any])
             yield key.decode(), ProjectHeadHashes(head["state_hash"], head["wal_head"], head["ledger_digest"])
 
-    def first_records(self) -> Iterator[bytes]:
-        """Yield each project's first WAL record, or its ``FirstRecord`` if that was removed, in the order of the
-        ids."""
-        for key, _ in self.kv.iterate(Family.HEAD):
-            data = self.record(key.decode(), 1) or self._read_row(Family.WAL, layout.first_signer_key(key.decode()))
+    def iterate_first_records(self) -> Iterator[bytes]:
+        """Yield each project's first WAL record, in the order of the project ids.
+
+        If that record was removed, yield the encoded ``FirstRecord`` that replaces it.
+        """
+        for key, _ in self.kv.iterate(ColumnFamily.HEAD):
+            data = self.record(key.decode(), 1) or self._read_row(
+                ColumnFamily.WAL, layout.build_first_signer_key(key.decode())
+            )
             if data is not None:
                 yield data
 
@@ -327,9 +373,9 @@ class Store:
         """
         rows = [
             (layout.decode_row_path(key), data)
-            for key, data in self._iterate_rows(Family.PROJECT, *layout.prefix_range(project_id))
+            for key, data in self._iterate_rows(ColumnFamily.PROJECT, *layout.build_prefix_range(project_id))
         ]
-        head = self._read_row(Family.HEAD, layout.join_key(project_id))
+        head = self._read_row(ColumnFamily.HEAD, layout.join_key(project_id))
         if head is None:
             if rows:
                 raise CorruptDataError(f"project {project_id} has lost its head row")
@@ -337,16 +383,18 @@ class Store:
         return [((project_id,), head), *rows]
 
     def verify_project(self, project_id: str) -> Iterator[None]:
-        """Read a project again and verify its hash, yielding after each small step.
+        """Read a project from the store and verify its state hash.
 
-        Entries applied meanwhile do not matter: the project is read as it was at the first step.
+        Yield after each small step, so that the caller can do other work in between.
+
+        Log entries that are applied meanwhile do not matter, because the project is read as it was at the first step.
 
         Raises:
-            CorruptDataError: its rows are damaged, or their hash differs from the one in the head row.
+            CorruptDataError: the project's rows are damaged, or their hash differs from the hash in the head row.
         """
-        remaining = self._iterate_rows(Family.PROJECT, *layout.prefix_range(project_id))
+        remaining = self._iterate_rows(ColumnFamily.PROJECT, *layout.build_prefix_range(project_id))
         first = next(remaining, None)  # start the iteration now, so that it and the head read next show the same moment
-        head = self._read_row(Family.HEAD, layout.join_key(project_id))
+        head = self._read_row(ColumnFamily.HEAD, layout.join_key(project_id))
         if head is None:
             return
         rows = ((layout.decode_row_path(key), data) for key, data in chain([] if first is None else [first], remaining))
@@ -355,97 +403,124 @@ class Store:
             _verify_state_hash(project, head)
 
     def head(self, project_id: str) -> ProjectHeadRow | None:
-        """Return a project's state hash and the last hashes of its chains, or None if the project does not exist."""
-        data = self._read_row(Family.HEAD, layout.join_key(project_id))
+        """Return a project's state hash and the latest hashes of its hash chains, or None if the project does not
+        exist.
+        """
+        data = self._read_row(ColumnFamily.HEAD, layout.join_key(project_id))
         return None if data is None else _decode_json("head row", data, ProjectHeadRow)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
         """Return the stored outcome for an idempotency key, or None if the key has not been used."""
-        data = self._read_row(Family.LEDGER, layout.join_key(project_id, idem_key))
+        data = self._read_row(ColumnFamily.LEDGER, layout.join_key(project_id, idem_key))
         return None if data is None else idempotency.decode_ledger_entry(data)
 
     def facts(self) -> Iterator[StoredFact]:
         """Yield the newest fact of each kind and subject."""
-        for _, data in self._iterate_rows(Family.REGISTRY):
+        for _, data in self._iterate_rows(ColumnFamily.REGISTRY):
             yield _decode_json("fact", data, StoredFact)
 
     def fact(self, key: bytes) -> bytes | None:
-        """Return the stored bytes of a fact, by its key in the family."""
-        return self._read_row(Family.REGISTRY, key)
+        """Return the stored bytes of the fact with the key ``key`` in the column family REGISTRY, or None if there
+        is no such fact.
+        """
+        return self._read_row(ColumnFamily.REGISTRY, key)
 
     # --- records ------------------------------------------------------------------------------------------------------
 
-    def removed_records(self, project_id: str) -> RemovedRecords | None:
-        """Return up to where a project's records have been removed, or None if it has all. This reads only one row."""
+    def read_removed_records(self, project_id: str) -> RemovedRecords | None:
+        """Return the description of the old records that have been removed from a project, or None if the project
+        still has all its records. Only one row is read.
+        """
         return self.retention(project_id).removed or None
 
-    def erasure(self, project_id: str) -> Erasure | None:
+    def read_erasure(self, project_id: str) -> Erasure | None:
         """Return who has erased a project and when, or None if it was not erased. This reads only one row."""
         return self.retention(project_id).erasure or None
 
     def retention(self, project_id: str) -> RetentionRegion:
-        """Return a project's own retention period, and what has been removed from it. This reads only one row."""
-        data = self._read_row(*layout.row_key((project_id, "retention")))
+        """Return a project's retention region, which holds its own retention period and says which of its records
+        have been removed. Only one row is read.
+        """
+        data = self._read_row(*layout.build_row_key((project_id, "retention")))
         return RetentionRegion() if data is None else _decode_json("retention", data, RetentionRegion)
 
-    def first_seq(self, project_id: str) -> int:
+    def read_first_stored_seq(self, project_id: str) -> int:
         """Return the sequence number of a project's oldest record that is not removed."""
-        removed = self.removed_records(project_id)
+        removed = self.read_removed_records(project_id)
         return removed.seq + 1 if removed else 1
 
     def record(self, project_id: str, seq: int) -> bytes | None:
-        """Return a project's n-th WAL record, in the bytes that were hashed, or None."""
-        return self._read_row(Family.WAL, layout.record_key(project_id, seq))
+        """Return a project's WAL record with the sequence number ``seq``, as the exact bytes that were hashed, or
+        None if it is not stored.
+        """
+        return self._read_row(ColumnFamily.WAL, layout.build_record_key(project_id, seq))
 
     def wal(self, project_id: str, from_seq: int, limit: int) -> Iterator[bytes]:
-        """Return up to ``limit`` WAL records of a project, starting at a sequence number, or after the removed ones."""
-        return islice(self._iterate_records(Family.WAL, project_id, from_seq), limit)
+        """Return an iterator over up to ``limit`` WAL records of a project.
+
+        It starts at the sequence number ``from_seq``, or at the oldest stored record if that is later.
+        """
+        return islice(self._iterate_records(ColumnFamily.WAL, project_id, from_seq), limit)
 
     def decision(self, dr_id: str) -> bytes | None:
-        """Return the Decision Record with this id, or None."""
-        key = self._read_row(Family.DECISION, layout.decision_id_key(dr_id))
-        return None if key is None else self._read_row(Family.DECISION, key)
+        """Return the encoded Decision Record with the id ``dr_id``, or None if it is not stored."""
+        key = self._read_row(ColumnFamily.DECISION, layout.build_decision_id_key(dr_id))
+        return None if key is None else self._read_row(ColumnFamily.DECISION, key)
 
-    def decision_at(self, project_id: str, seq: int) -> bytes | None:
-        """Return the Decision Record that belongs to a project's n-th WAL record, or None."""
-        return self._read_row(Family.DECISION, layout.record_key(project_id, seq))
+    def read_decision_by_seq(self, project_id: str, seq: int) -> bytes | None:
+        """Return the encoded Decision Record for a project's WAL record with the sequence number ``seq``, or None
+        if it is not stored.
+        """
+        return self._read_row(ColumnFamily.DECISION, layout.build_record_key(project_id, seq))
 
     def decisions(self, project_id: str, from_seq: int, limit: int) -> Iterator[bytes]:
-        """Return up to ``limit`` Decision Records of a project, starting at a sequence number, or after the removed
-        ones."""
-        return islice(self._iterate_records(Family.DECISION, project_id, from_seq), limit)
+        """Return an iterator over up to ``limit`` Decision Records of a project.
+
+        It starts at the sequence number ``from_seq``, or at the oldest stored record if that is later.
+        """
+        return islice(self._iterate_records(ColumnFamily.DECISION, project_id, from_seq), limit)
 
     def submission(self, project_id: str, seq: int) -> bytes | None:
-        """Return the submission record that belongs to a project's n-th WAL record, or None."""
-        return self._read_row(Family.SUBMISSION, layout.record_key(project_id, seq))
+        """Return the encoded submission record for a project's WAL record with the sequence number ``seq``, or None
+        if there is none.
+        """
+        return self._read_row(ColumnFamily.SUBMISSION, layout.build_record_key(project_id, seq))
 
     def submissions(self, project_id: str, after: int) -> Iterator[tuple[int, bytes]]:
-        """Yield the submission records of a project after a sequence number, each with its own number."""
-        start, end = layout.record_key(project_id, after + 1), layout.prefix_range(project_id)[1]
-        for key, data in self._iterate_rows(Family.SUBMISSION, start, end):
+        """Yield the sequence number and the bytes of each submission record of a project whose sequence number is
+        greater than ``after``.
+        """
+        start, end = layout.build_record_key(project_id, after + 1), layout.build_prefix_range(project_id)[1]
+        for key, data in self._iterate_rows(ColumnFamily.SUBMISSION, start, end):
             yield layout.decode_record_key(key)[1], data
 
-    def delivered_seq(self, outbox: str, project_id: str) -> int:
-        """Return the sequence number up to which an outbox has delivered a project's records; 0 before the first."""
-        data = self._read_row(Family.OUTBOX, layout.delivery_key(outbox, project_id))
+    def read_delivered_seq(self, outbox: str, project_id: str) -> int:
+        """Return the sequence number up to which ``outbox`` has delivered a project's records, or 0 if it has
+        delivered none.
+        """
+        data = self._read_row(ColumnFamily.OUTBOX, layout.build_delivery_key(outbox, project_id))
         return 0 if data is None else layout.decode_number(data)
 
-    def passed_over_records(self, outbox: str) -> Iterator[OutboxSkippedItem]:
-        """Yield the records that an outbox has skipped on an admin's request, by project and sequence number."""
-        for _, data in self._iterate_rows(Family.OUTBOX, *layout.passed_over_range(outbox)):
+    def iterate_skipped_records(self, outbox: str) -> Iterator[OutboxSkippedItem]:
+        """Yield a note for each record that ``outbox`` has skipped at an admin's request, sorted by project and
+        sequence number.
+        """
+        for _, data in self._iterate_rows(ColumnFamily.OUTBOX, *layout.build_skipped_records_range(outbox)):
             yield _decode_json("record passed over", data, OutboxSkippedItem)
 
     def rejections(self, project_id: str | None, signer: str | None) -> Iterator[list[bytes]]:
-        """Search this node's recorded refusals, newest first. None matches every project or signer.
+        """Search this node's recorded refusals, newest first.
 
-        Each step searches ``REJECTIONS_PER_SLICE`` of them and yields the matches, perhaps none, so that a long search
-        does not block other requests.
+        A ``project_id`` or ``signer`` of None matches every project or signer.
+
+        Each step searches ``REFUSALS_PER_SEARCH_STEP`` refusals and yields a list of the matches, which may be empty.
+        So a long search does not block other requests.
         """
         below = self._refusals
         while rows := list(
             islice(
-                self._iterate_rows(Family.REJECTION, end=layout.encode_number(below), reverse=True),
-                REJECTIONS_PER_SLICE,
+                self._iterate_rows(ColumnFamily.REJECTION, end=layout.encode_number(below), reverse=True),
+                REFUSALS_PER_SEARCH_STEP,
             )
         ):
             below = layout.decode_number(rows[-1][0])
@@ -455,52 +530,61 @@ class Store:
 
     @property
     def last_hlc(self) -> HLC:
-        """The greatest HLC any project has applied."""
+        """Return the greatest hybrid logical clock (HLC) value among the applied records of all projects."""
         return self._last_hlc
 
     def meta(self, name: str) -> bytes | None:
-        """Return a document that was stored beside the state by ``create``, or None."""
-        return self._read_row(Family.META, name.encode())
+        """Return the document ``name``, such as the genesis document, that ``create`` stored beside the state.
 
-    def manifest(self, index: int) -> bytes | None:
+        Return None if there is no such document.
+        """
+        return self._read_row(ColumnFamily.META, name.encode())
+
+    def read_snapshot_manifest(self, index: int) -> bytes | None:
         """Return the manifest stored for the snapshot at ``index``, or None."""
-        return self._read_row(Family.SNAPSHOT, layout.encode_number(index))
+        return self._read_row(ColumnFamily.SNAPSHOT, layout.encode_number(index))
 
-    def _iterate_records(self, family: Family, project_id: str, from_seq: int) -> Iterator[bytes]:
-        first = max(from_seq, self.first_seq(project_id))  # RocksDB would visit each deleted row before it
-        start, end = layout.record_key(project_id, first), layout.prefix_range(project_id)[1]
+    def _iterate_records(self, family: ColumnFamily, project_id: str, from_seq: int) -> Iterator[bytes]:
+        first = max(from_seq, self.read_first_stored_seq(project_id))  # RocksDB would visit each deleted row before it
+        start, end = layout.build_record_key(project_id, first), layout.build_prefix_range(project_id)[1]
         return (data for _, data in self._iterate_rows(family, start, end))
 
     def _iterate_rows(
-        self, family: Family, start: bytes = b"", end: bytes | None = None, reverse: bool = False
+        self, family: ColumnFamily, start: bytes = b"", end: bytes | None = None, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the keys in this range with their data. Each row's checksum is verified when the row is reached."""
-        return ((key, unwrap_row(family, key, row)) for key, row in self.kv.iterate(family, start, end, reverse))
+        """Yield the key and data of each row of ``family`` with a key in [start, end).
 
-    def _read_row(self, family: Family, key: bytes) -> bytes | None:
+        Each row's checksum is verified when the row is reached.
+        """
+        return (
+            (key, verify_and_strip_checksum(family, key, row))
+            for key, row in self.kv.iterate(family, start, end, reverse)
+        )
+
+    def _read_row(self, family: ColumnFamily, key: bytes) -> bytes | None:
         value = self.kv.get(family, key)
-        return None if value is None else unwrap_row(family, key, value)
+        return None if value is None else verify_and_strip_checksum(family, key, value)
 
     def _read_document(self, key: bytes, kind: type[T]) -> T | None:
-        data = self._read_row(Family.META, key)
+        data = self._read_row(ColumnFamily.META, key)
         return None if data is None else _decode_json(key.decode(), data, kind)
 
-    def _read_applied(self) -> tuple[Position, HLC]:
-        raw = self._read_row(Family.META, layout.APPLIED)
+    def _read_applied_position(self) -> tuple[Position, HLC]:
+        raw = self._read_row(ColumnFamily.META, layout.APPLIED_POSITION_KEY)
         if raw is None:
             raise CorruptDataError("the store holds no state: it was never created, or it has lost its position")
-        index, term, stamp_us, ms, counter = _APPLIED.unpack(raw)
+        index, term, stamp_us, ms, counter = _APPLIED_POSITION_STRUCT.unpack(raw)
         return Position(index, term, stamp_us), HLC(ms, counter)
 
 
 def decode_decision_id(data: bytes) -> str:
-    """Return the id in a stored Decision Record. Raise Corrupt if the record does not decode."""
+    """Return the id in an encoded Decision Record. Raise CorruptDataError if the record cannot be decoded."""
     return _decode_json("decision record", data, _DecisionIdField).dr_id
 
 
 def _put_rows(batch: KeyValueBatch, rows: Iterable[Row]) -> None:
     for path, data in rows:
-        family, key = layout.row_key(path)
+        family, key = layout.build_row_key(path)
         if data is None:
             batch.delete(family, key)
         else:
@@ -508,30 +592,40 @@ def _put_rows(batch: KeyValueBatch, rows: Iterable[Row]) -> None:
 
 
 def _put_records(batch: KeyValueBatch, applied: Applied) -> None:
-    """Store the entry's records and keys, except those that it has removed itself."""
+    """Add to ``batch`` the new records and idempotency keys of an applied log entry.
+
+    Leave out those that the same log entry also removes.
+    """
     removed = {removal.project: removal.upto for removal in applied.removals}
     for project_id, idem_key, entry in applied.ledger:
         if entry.seq > removed.get(project_id, 0):
-            _put_with_checksum(batch, Family.LEDGER, layout.join_key(project_id, idem_key), idempotency.encode(entry))
+            _put_with_checksum(
+                batch, ColumnFamily.LEDGER, layout.join_key(project_id, idem_key), idempotency.encode(entry)
+            )
     for (record, data), (decided, decided_data) in zip(applied.records, applied.decisions, strict=True):
         if record.seq > removed.get(record.project, 0):
-            key = _record_key(record)
-            _put_with_checksum(batch, Family.WAL, key, data)
-            _put_with_checksum(batch, Family.DECISION, key, decided_data)
-            _put_with_checksum(batch, Family.DECISION, layout.decision_id_key(decided.dr_id), key)
+            key = _build_record_key(record)
+            _put_with_checksum(batch, ColumnFamily.WAL, key, data)
+            _put_with_checksum(batch, ColumnFamily.DECISION, key, decided_data)
+            _put_with_checksum(batch, ColumnFamily.DECISION, layout.build_decision_id_key(decided.dr_id), key)
     for seq, submitted in applied.submissions:
         if seq > removed.get(submitted.project, 0):
             _put_with_checksum(
-                batch, Family.SUBMISSION, layout.record_key(submitted.project, seq), submission.encode(submitted)
+                batch,
+                ColumnFamily.SUBMISSION,
+                layout.build_record_key(submitted.project, seq),
+                submission.encode(submitted),
             )
 
 
-def _record_key(record: WalRecord) -> bytes:
-    return layout.record_key(record.project, record.seq)
+def _build_record_key(record: WalRecord) -> bytes:
+    return layout.build_record_key(record.project, record.seq)
 
 
-def _pack_applied(position: Position, last_hlc: HLC) -> bytes:
-    return _APPLIED.pack(position.index, position.term, position.stamp_us, last_hlc.ms, last_hlc.counter)
+def _pack_applied_position(position: Position, last_hlc: HLC) -> bytes:
+    return _APPLIED_POSITION_STRUCT.pack(
+        position.index, position.term, position.stamp_us, last_hlc.ms, last_hlc.counter
+    )
 
 
 @contextmanager
@@ -561,17 +655,17 @@ def _decode_json(what: str, data: bytes, kind: type[T]) -> T:
         raise CorruptDataError(f"{what} does not decode: {error}") from None
 
 
-def _put_with_checksum(batch: KeyValueBatch, family: Family, key: bytes, value: bytes) -> None:
-    batch.put(family, key, _checksum(key, value) + value)
+def _put_with_checksum(batch: KeyValueBatch, family: ColumnFamily, key: bytes, value: bytes) -> None:
+    batch.put(family, key, _compute_row_checksum(key, value) + value)
 
 
-def unwrap_row(family: Family, key: bytes, row: bytes) -> bytes:
+def verify_and_strip_checksum(family: ColumnFamily, key: bytes, row: bytes) -> bytes:
     """Verify a row's checksum, and return the row's data without it.
 
     Raises:
         CorruptDataError: the checksum does not match the content; the text names both checksums.
     """
-    value, expected = row[_CRC_BYTES:], _checksum(key, row[_CRC_BYTES:])
+    value, expected = row[_CRC_BYTES:], _compute_row_checksum(key, row[_CRC_BYTES:])
     if row[:_CRC_BYTES] != expected:
         raise CorruptDataError(
             f"a row of {family.value} fails its checksum: {key!r} "
@@ -580,5 +674,5 @@ def unwrap_row(family: Family, key: bytes, row: bytes) -> bytes:
     return value
 
 
-def _checksum(key: bytes, value: bytes) -> bytes:
+def _compute_row_checksum(key: bytes, value: bytes) -> bytes:
     return zlib.crc32(value, zlib.crc32(key)).to_bytes(_CRC_BYTES)

@@ -24,21 +24,28 @@ from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage import kv
 
-_SLOT = struct.Struct(">16sQI")  # incarnation, sequence, crc32 of both
-_SECTOR = 512
+_SLOT_STRUCT = struct.Struct(">16sQI")  # incarnation, sequence, crc32 of both
+_SECTOR_BYTES = 512
 
 
 @dataclass(frozen=True, slots=True)
 class SyncMark:
-    """The content of the witness: the store's incarnation, and the number of its last batch that synced a promise."""
+    """Holds the content of the witness file, which shows how far a store has synced.
+
+    It consists of the store's random id (``incarnation``), and the number of the last batch that synced a vote or an
+    acknowledged log entry.
+    """
 
     incarnation: bytes
-    """16 random bytes, drawn when the store was created."""
+    """Identifies the store by 16 random bytes that were drawn when the store was created."""
     sequence: int
 
 
 class FileWitness:
-    """The witness as a file on disk. Call `create` once together with the store, and `open` at every start."""
+    """Keeps the witness, a file beside the store that records how far the store has synced.
+
+    Call `create` once together with the store, and `open` at every start.
+    """
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -50,7 +57,7 @@ class FileWitness:
         Raise FileExistsError if there is one, because a witness without its store means that the store is lost.
         """
         witness = cls(os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600))
-        os.ftruncate(witness._descriptor, 2 * _SECTOR)
+        os.ftruncate(witness._descriptor, 2 * _SECTOR_BYTES)
         witness.sync()
         kv.sync_directory(path.parent)
         return witness
@@ -66,9 +73,11 @@ class FileWitness:
             kv.exit_on_open_error(path, error)
 
     def read(self) -> SyncMark | None:
-        """Return the newest readable mark, or None if no slot was written or none is readable."""
+        """Return the newest readable sync mark in the witness file, or None if neither of the file's two slots
+        holds a readable mark.
+        """
         try:
-            slots = [os.pread(self._descriptor, _SLOT.size, slot * _SECTOR) for slot in (0, 1)]
+            slots = [os.pread(self._descriptor, _SLOT_STRUCT.size, slot * _SECTOR_BYTES) for slot in (0, 1)]
         except OSError as error:
             exits.exit_fatally(ExitCode.DISK, "witness read failed", error=str(error))
         marks = [mark for mark in map(_decode_slot, slots) if mark is not None]
@@ -76,7 +85,7 @@ class FileWitness:
 
     def write(self, mark: SyncMark) -> None:
         try:
-            os.pwrite(self._descriptor, _encode_slot(mark), (mark.sequence % 2) * _SECTOR)
+            os.pwrite(self._descriptor, _encode_slot(mark), (mark.sequence % 2) * _SECTOR_BYTES)
         except OSError as error:
             exits.exit_fatally(ExitCode.DISK, "witness write failed", error=str(error))
 
@@ -89,7 +98,10 @@ class FileWitness:
 
 
 class MemoryWitness:
-    """An in-memory witness for tests and the simulator. It loses nothing in a crash, which is the strictest case."""
+    """Keeps the record of how far a store has synced in memory, for tests and the simulator.
+
+    It loses nothing in a simulated crash, which is the strictest test of the store.
+    """
 
     def __init__(self) -> None:
         self._mark: SyncMark | None = None
@@ -112,12 +124,12 @@ Witness = FileWitness | MemoryWitness
 
 
 def _encode_slot(mark: SyncMark) -> bytes:
-    body = _SLOT.pack(mark.incarnation, mark.sequence, 0)[:-4]
+    body = _SLOT_STRUCT.pack(mark.incarnation, mark.sequence, 0)[:-4]
     return body + zlib.crc32(body).to_bytes(4)
 
 
 def _decode_slot(raw: bytes) -> SyncMark | None:
-    if len(raw) != _SLOT.size:
+    if len(raw) != _SLOT_STRUCT.size:
         return None
-    incarnation, sequence, crc = _SLOT.unpack(raw)
+    incarnation, sequence, crc = _SLOT_STRUCT.unpack(raw)
     return SyncMark(incarnation, sequence) if crc == zlib.crc32(raw[:-4]) and sequence > 0 else None

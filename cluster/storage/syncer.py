@@ -4,11 +4,12 @@ The loop never waits for the disk. It reads and checks the next requests meanwhi
 healthy node unreachable. The caller holds back everything that must not happen before the write is done
 (`cluster.raft.slow_disk`).
 
-Only one write runs at a time, in the order of the calls: a second writer could restore what the first had replaced. A
-write is never retried. One that takes longer than `HANG_SECONDS` ends the process, even if the loop is blocked.
+Only one write runs at a time, in the order of the calls, because a second writer could restore data that the first
+writer had replaced. A write is never retried. A write that takes longer than `HUNG_SYNC_SECONDS` ends the process, even
+if the loop is blocked.
 
 `BlockingSyncer` waits for each write, for tools and tests without an event loop. `MemorySyncer` simulates a disk on
-virtual time: its syncs take as long as it is told, or for ever.
+virtual time, whose syncs take a configured time or hang.
 """
 
 from __future__ import annotations
@@ -22,18 +23,18 @@ from cluster.runtime import exits
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.exits import ExitCode
 
-QUICK_SECONDS = 0.02
-"""A simulated sync that takes no longer is done when `begin` returns."""
-HANG_SECONDS = 10
-"""A disk that has not answered for this long counts as failed."""
+QUICK_SYNC_SECONDS = 0.02
+"""Sets the longest duration of a simulated sync that is already complete when `MemorySyncer.begin` returns."""
+HUNG_SYNC_SECONDS = 10
+"""Sets how long a sync may take before the disk counts as failed."""
 
-Write = Callable[[], None]
+SyncedWrite = Callable[[], None]
 
 
 class BlockingSyncer:
     """Runs each write at once in the caller's thread, for tools and tests that have no event loop."""
 
-    def begin(self, write: Write, finished: Callable[[], None]) -> bool:
+    def begin(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
         write()
         return True
 
@@ -58,19 +59,22 @@ class ThreadSyncer:
         self._clock = SystemClock()
         self.on_synced: Callable[[float], None] = lambda seconds: None
         """This is called in the writer thread with the seconds that each write took."""
-        self._write: Write | None = None
+        self._write: SyncedWrite | None = None
         self._error: BaseException | None = None
         self._wake: Callable[[], object] = lambda: None
         self._threads = [threading.Thread(target=run, daemon=True) for run in (self._run_writes, self._watch_for_hangs)]
         for thread in self._threads:
             thread.start()
 
-    def begin(self, write: Write, finished: Callable[[], None]) -> bool:
-        """Start `write`, which must return once its data is on stable storage. Return True if it is done already.
+    def begin(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
+        """Start ``write`` in the writer thread.
 
-        Otherwise it goes on, and `finished` is called on the event loop at least once after it is done; then call
-        `is_done`. Do not begin another write before that returns True. An exception in `write` is raised here or by
-        `is_done`.
+        ``write`` must return only once its data is on stable storage. Return whether the write is already complete,
+        which is never the case for this class.
+
+        After the write completes, ``finished`` is called on the event loop at least once, and the caller should then
+        call `is_done`. Do not begin another write before `is_done` returns True. An exception in ``write`` is raised by
+        `is_done` or `wait`.
         """
         loop = asyncio.get_running_loop()
         self._write, self._wake = write, lambda: _notify_loop(loop, finished)
@@ -119,47 +123,50 @@ class ThreadSyncer:
             self._wake()
 
     def _watch_for_hangs(self) -> None:
-        """Count the seconds that each write takes, and end the process if one takes too long.
+        """Count the seconds that each write takes, and end the process if a write takes too long.
 
-        They are counted, not read from a clock: if the process itself was stopped for a minute, the disk did not hang.
+        The seconds are counted one by one instead of being read from a clock. So a process that was suspended for a
+        minute does not mistake that for a hung disk.
         """
-        watched: Write | None = None
+        watched: SyncedWrite | None = None
         seconds = 0
         while not self._closing.acquire(timeout=1.0):
             write = self._write
             seconds = seconds + 1 if write is not None and write is watched else 0
             watched = write
-            if seconds >= HANG_SECONDS:
+            if seconds >= HUNG_SYNC_SECONDS:
                 _exit_on_hung_sync()
 
 
 class MemorySyncer:
-    """Simulates synced writes on virtual time. A failing disk is simulated by the store, whose `write` stops the node.
+    """Simulates synced writes on virtual time.
 
-    A fast sync returns at once, so that simulated runs cover both answers of `begin`.
+    Disk failures are not simulated here, but by the store, whose `write` stops the node.
+
+    A fast sync completes at once, so that simulations cover both possible results of `begin`.
 
     Args:
-        seconds: how long the next sync takes; infinity means that it hangs.
+        seconds: returns how long the next sync takes. Infinity means that the sync hangs.
     """
 
     def __init__(self, clock: Clock, seconds: Callable[[], float]) -> None:
         self._clock, self._seconds = clock, seconds
-        self._write: Write | None = None
+        self._write: SyncedWrite | None = None
         self._finished: Callable[[], None] = lambda: None
         self._hangs = False
 
-    def begin(self, write: Write, finished: Callable[[], None]) -> bool:
+    def begin(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
         seconds = self._seconds()
-        if seconds <= QUICK_SECONDS:
+        if seconds <= QUICK_SYNC_SECONDS:
             write()
             return True
-        self._write, self._finished, self._hangs = write, finished, seconds > HANG_SECONDS
+        self._write, self._finished, self._hangs = write, finished, seconds > HUNG_SYNC_SECONDS
 
         def finish_if_current() -> None:
             if self._write is write:
                 self.wait()
 
-        self._clock.call_later(min(seconds, HANG_SECONDS), finish_if_current)
+        self._clock.call_later(min(seconds, HUNG_SYNC_SECONDS), finish_if_current)
         return False
 
     def is_done(self) -> bool:
@@ -182,7 +189,7 @@ class MemorySyncer:
 
 
 Syncer = ThreadSyncer | MemorySyncer | BlockingSyncer
-"""Runs one write at a time."""
+"""Runs synced writes to the store, one at a time."""
 
 
 def _notify_loop(loop: asyncio.AbstractEventLoop, finished: Callable[[], None]) -> None:
@@ -192,4 +199,4 @@ def _notify_loop(loop: asyncio.AbstractEventLoop, finished: Callable[[], None]) 
 
 def _exit_on_hung_sync() -> None:
     runbook = "docs/troubleshooting.md#a-disk-is-slow-or-full"
-    exits.exit_fatally(ExitCode.DISK, "a sync did not finish", seconds=HANG_SECONDS, next=runbook)
+    exits.exit_fatally(ExitCode.DISK, "a sync did not finish", seconds=HUNG_SYNC_SECONDS, next=runbook)

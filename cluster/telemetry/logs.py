@@ -35,20 +35,20 @@ QUEUED_CHARS_MAX = 4 << 20
 WRITE_BATCH_SECONDS = 0.01
 """Lines that arrive within this time are written together, because each switch of threads costs as much as a line."""
 FINAL_FLUSH_TIMEOUT_SECONDS = 1.0
-"""An ending process waits this long for a reader of the log."""
+"""Sets how long an exiting process waits for its last log lines to be written, in case nobody reads the log."""
 LIST_ITEMS_MAX = 32
 NESTING_DEPTH_MAX = 4
 HIDDEN_PLACEHOLDER = "[HIDDEN]"
 _CALLER_SUPPLIED_FIELDS = ("project", "signer", "idem_key", "window_id")
-"""The text of these fields in a transition's line comes from callers."""
+"""Lists the fields of a transition's log line whose text comes from callers, and so may contain secrets."""
 _SECRET_FIELD_WORDS = ("signature", "token", "secret", "password", "private", "authorization", "credential", "votes")
 
 _log_outputs: list[_NonBlockingLogStream] = []
 """Holds the output to which this process logs. It is empty until `configure_logging` runs."""
 _transition_log_targets: list[tuple[_NonBlockingLogStream, Clock, Redactor, str]] = []
-"""Holds the target to which `log_transitions` writes.
+"""Holds the stream, clock, redactor and node name with which `log_transitions` writes its lines.
 
-It is empty until `configure_logging` runs, and when lines of this level are switched off.
+The list is empty until `configure_logging` runs, and when lines of the level INFO are switched off.
 """
 
 
@@ -88,7 +88,7 @@ class _NonBlockingLogStream:
     """
 
     dropped = 0
-    """Counts the writes of this process that failed, or found the queue full."""
+    """Counts the log writes of this process that were dropped because they failed or the queue was full."""
 
     def __init__(self, stream: TextIO) -> None:
         self.stream = stream
@@ -111,7 +111,10 @@ class _NonBlockingLogStream:
             _NonBlockingLogStream.dropped += 1
 
     def write_final_text(self, text: str) -> None:
-        """Write a last text, and return when it is written, or soon if nobody reads."""
+        """Write ``text`` as the last output before the process exits.
+
+        Wait until it is written, but only for a short time if nobody reads the stream.
+        """
         if self._queue is None:
             self._write_directly(text)
         else:
@@ -163,7 +166,9 @@ def _may_block_on_write(stream: TextIO) -> bool:
 
 
 class _LibraryLogHandler(logging.Handler):
-    """Formats log lines of libraries in the same way, including asyncio's about failed tasks."""
+    """Passes the log records of libraries, such as asyncio's reports of failed tasks, to structlog, so that they
+    get the same JSON format as SWOOSH's own lines.
+    """
 
     def emit(self, record: logging.LogRecord) -> None:
         error = record.exc_info[1] if record.exc_info else None
@@ -174,22 +179,22 @@ class _LibraryLogHandler(logging.Handler):
 
 
 def get_dropped_write_count() -> int:
-    """Return how many times the log could not be written since the start."""
+    """Return how many writes to the log have been dropped since the process started."""
     return _NonBlockingLogStream.dropped
 
 
 @atexit.register
 def flush_logs_before_exit(text: str = "") -> None:
-    """Write a last text, and wait a moment until all lines are written."""
+    """Write ``text`` as the last log output, and wait briefly until all queued log lines are written."""
     for output in _log_outputs:
         output.write_final_text(text)
 
 
 def log_transitions(applied: Applied) -> None:
-    """Write one line per transition of an applied entry.
+    """Write one log line for each transition of an applied log entry.
 
-    Write them together, since transitions are most of a node's log. Redact them only if a text that callers supplied
-    needs it. Those texts are bounded in length.
+    Transitions are most of a node's log output, so the lines are written in one call, and are redacted only if a field
+    that a caller supplied contains a secret. These fields are bounded in length, so they need no truncation.
     """
     if not applied.records or not _transition_log_targets:
         return

@@ -39,10 +39,12 @@ LATENCY_BUCKETS_SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0
 REMEMBERED_REFUSED_KEYS_MAX = 4_096
 RAFT_ROLES = ("follower", "candidate", "leader")
 OUTSIDE_SYSTEM_NAMES = ("agents", "backbeat", "bubble", "environment", "kaching", "legacy", "mcp", "slurp")
-"""These outside systems have metrics even before their first call."""
+"""Lists the outside systems whose call counters are reported, as zero, even before the first call to them."""
 SYNC_BUCKETS_SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0)
 OUTBOX_HOLD_REASONS = ("refused", "blocked")
-"""A project's records are held back if the sink has refused them, or if they are blocked on this node."""
+"""Lists the reasons why an outbox holds back a project's records: the sink has refused them, or they are blocked on
+this node.
+"""
 OUTBOUND_CALL_RESULTS = ("answered", "unreachable", "blocked")
 
 
@@ -115,8 +117,8 @@ class BoardGauges(NamedTuple):
 
 @dataclass(slots=True)
 class TrafficTotals:
-    """Holds totals since the start that are cheap to read: the applied transitions, the accepted proposals that
-    this node received, and the seconds that these took.
+    """Counts a node's traffic since it started, in fields that are cheap to read: the transitions that it has
+    applied, the accepted proposals that it has received, and the total seconds that those proposals took.
     """
 
     applied: int = 0
@@ -126,7 +128,10 @@ class TrafficTotals:
 
 _EXAMPLE_USAGE = UsageTotal(Usage(1, 1, 1, 1))
 EXAMPLE_BOARDS = {"atlas": BoardGauges({"OPEN": 1}, _EXAMPLE_USAGE, _EXAMPLE_USAGE, Budget(1, 1), Budget(1, 1))}
-"""Holds an example board that has every metric. The reference page is generated from it."""
+"""Holds an example board for which every board metric has a value.
+
+The manual's reference page of metrics is generated from this board.
+"""
 
 
 class Metrics:
@@ -185,11 +190,14 @@ class Metrics:
         self._registry.register(_CallbackCollector(pull))
 
     def set_gauge_source(self, gauges: Callable[[], Gauges]) -> None:
-        """Call `gauges` whenever the metrics are read."""
+        """Register ``gauges``, a function that returns the node's current state.
+
+        It is called whenever the metrics are read.
+        """
         self._gauges = gauges
 
     def on_applied(self, applied: Applied) -> None:
-        """Count one applied entry."""
+        """Update the counters of log entries, terms, transitions and quarantines for one applied log entry."""
         self._applied.inc()
         if applied.position.term > self._term:
             self._term = applied.position.term
@@ -213,11 +221,14 @@ class Metrics:
         self._refusals.labels(code).inc()
 
     def on_synced(self, seconds: float) -> None:
-        """Count a sync of the log. Any thread may call this."""
+        """Record that a sync of the Raft log to disk took ``seconds``. Any thread may call this method."""
         self._syncs.observe(seconds)
 
     def on_answer(self, answer: Answer, seconds: float) -> None:
-        """Count the outcome of a proposal, and the seconds since the proposal was received."""
+        """Update the metrics of latency, retries and failed guards for the outcome of a proposal.
+
+        ``seconds`` is the time since the node received the proposal.
+        """
         match answer:
             case Accepted(project=project, idem_key=key, transition=transition):
                 if not answer.duplicate and transition in self._regions:
@@ -450,7 +461,10 @@ def _build_board_metrics(boards: Mapping[str, BoardGauges]) -> Iterator[Metric]:
 def _build_metric_family(
     name: str, meaning: str, labels: Sequence[str], series: Mapping[Any, float], kind: Any = GaugeMetricFamily
 ) -> Metric:
-    """Build a metric with one series for each value of its label, or for each tuple of values."""
+    """Build a Prometheus metric with one time series for each item of ``series``.
+
+    Each key of ``series`` is a label value, or a tuple of values if there are several ``labels``.
+    """
     family: Metric = kind(name, meaning, labels=labels)
     for values, number in series.items():
         family.add_metric(values if isinstance(values, tuple) else (values,), number)  # type: ignore[attr-defined]

@@ -37,7 +37,10 @@ from swoosh.wal import WalRecord, compute_record_hash
 PENDING_PROPOSALS_MAX = 16_384
 QUEUED_SPANS_MAX = 2_048
 EXPORT_TIMEOUT_SECONDS = 2.0
-"""One attempt to reach the collector may take this long. A stopping node waits for at most two attempts."""
+"""Limits the duration of one attempt to send spans to the OpenTelemetry collector.
+
+A stopping node waits for at most two attempts.
+"""
 
 
 class TransitionTracer:
@@ -64,7 +67,9 @@ class TransitionTracer:
         self._tracer = self._provider.get_tracer("swoosh")
 
     def on_received(self, items: Iterable[Item], headers: Mapping[str, str]) -> None:
-        """Remember the trace that a request names in its headers, for each of its proposals."""
+        """Remember, for each proposal in ``items``, the caller's trace context from the request's ``headers``, so
+        that the proposal's span can later join that trace.
+        """
         since = (_trace_context_propagator.extract(headers, Context()), self._clock.wall_us())
         for item in items:
             for each in item.proposals if isinstance(item, SignedBatchItem) else (item,):
@@ -75,12 +80,16 @@ class TransitionTracer:
             self._under_way.popitem(last=False)
 
     def on_answer(self, answer: Answer) -> None:
-        """Forget a proposal that was refused, because its key may be accepted later through another node."""
+        """Forget the trace context of a refused proposal, because a proposal with the same idempotency key may
+        later be accepted through another node.
+        """
         if isinstance(answer, Refused):
             self._under_way.pop((answer.project, answer.idem_key), None)
 
     def on_applied(self, applied: Applied) -> None:
-        """Report the transitions of an applied entry that this node received or proposed."""
+        """Export a span for each transition of an applied log entry whose proposal this node has received or made
+        itself.
+        """
         for record, data in applied.records:
             found = self._under_way.pop((record.project, record.idem_key), None)
             if found is not None:

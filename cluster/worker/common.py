@@ -24,15 +24,22 @@ from swoosh.outcome import Code
 
 POLL_INTERVAL_SECONDS = 0.5
 MAX_WINDOW_POLL_SECONDS = 10.0
-"""A closed window is checked again after at most this time, since the schedule may change in the meantime."""
+"""Limits how long a worker waits before it checks a closed time window again, because the schedule of windows may
+change in the meantime.
+"""
 _LOST_RACE_CODES = frozenset({Code.STALE_STATE, Code.IDEM_KEY_REUSED})
-"""These refusals mean that another proposal came first."""
+"""Lists the refusal codes which mean that another proposal was accepted before the worker's proposal."""
 _PROJECT_CHANGED_CODES = _LOST_RACE_CODES | {Code.QUARANTINED, Code.WRONG_PHASE}
-"""These refusals mean that another proposal came first, if the project has changed since it was read."""
+"""Lists the refusal codes which mean that another proposal was accepted before the worker's proposal, provided that
+the project is known to have changed since the worker read it.
+"""
 
 
 class WorkerStep(NamedTuple):
-    """Describes a transition that is due now. ``advice`` says what to do if it is refused."""
+    """Describes a transition that a worker should propose now.
+
+    ``advice`` tells the user what to do if the proposal is refused.
+    """
 
     transition: str
     inputs: Mapping[str, Any] = MappingProxyType({})
@@ -42,10 +49,9 @@ class WorkerStep(NamedTuple):
 
 
 class WorkerWait(NamedTuple):
-    """Says that no step is due until an event happens.
+    """Tells a worker to wait, because no step is due until the event that ``what`` describes.
 
-    ``what`` describes the event. The worker checks again after ``seconds``, or when the project changes if that is
-    None.
+    The worker checks again after ``seconds``. If ``seconds`` is None, it checks again when the project changes.
     """
 
     what: str
@@ -59,21 +65,24 @@ class WorkerDone(NamedTuple):
 
 
 class WorkerGaveUp(Exception):
-    """Signals that the worker cannot reach its goal, for the reason given. Trying again would not help."""
+    """Signals that a worker cannot reach its goal, and that trying again would not help. The message gives the
+    reason.
+    """
 
 
 class StepDecider(Protocol):
-    """Defines the part in which workers differ: the regions that they read (all, if empty), and how they choose the
-    next step.
+    """Declares what each kind of worker must provide to the shared worker loop: the state ``regions`` to read (all,
+    if empty), and a method that decides the next step.
     """
 
     regions: tuple[str, ...]
 
     async def decide(self, seen: State | None, /) -> WorkerStep | WorkerWait | WorkerDone:
-        """Decide which step is due in a project's committed state, which is None if the project does not exist.
+        """Decide the worker's next step from ``seen``, the project's committed state, which is None if the project does
+        not exist.
 
-        The method may do outside work first. That work is repeated if the proposal is not accepted, so it must be
-        idempotent.
+        The method may first do work outside the cluster, such as fetching a repository. That work is repeated if the
+        proposal is not accepted, so it must be idempotent.
 
         Raises:
             WorkerGaveUp: The goal cannot be reached.
@@ -90,10 +99,10 @@ async def run_worker_loop(
     say: Callable[[str], None],
     rest: Callable[[float | None], Awaitable[None]] | None = None,
 ) -> WorkerDone:
-    """Decide and propose steps until the worker is done.
+    """Let ``worker`` decide steps for ``project``, and propose them, until the worker is done.
 
-    ``say`` receives every step, and each reason to wait once. ``rest`` waits for some seconds, or for a change of the
-    project. Without it, the state is polled.
+    ``say`` gets a message for every accepted step, and for each new reason to wait. ``rest`` waits for the given
+    seconds, or for a change of the project if it is given None. Without ``rest``, the state is polled.
 
     Raises:
         WorkerGaveUp: The cluster refused permanently, or the worker gave up.
@@ -125,7 +134,11 @@ async def run_worker_loop(
 async def _propose_step(
     client: Client, project: str, seen: State | None, due: WorkerStep, say: Callable[[str], None]
 ) -> str | None:
-    """Propose a step. Return None if the state has or may have changed, or else the reason to wait."""
+    """Propose the step ``due``.
+
+    Return None if the worker should read the state again at once, because the step was accepted or another proposal
+    came first. Otherwise return the reason why the worker must wait.
+    """
     head = "genesis" if seen is None else seen.state_hash
 
     async def propose(decided_on: str) -> Outcome:
@@ -157,8 +170,8 @@ async def _propose_step(
 
 
 def _iter_part_hashes(seen: State, due: WorkerStep) -> Iterator[str]:
-    """Yield the hashes, as they were read, of the parts that a step may concern: each region, and the asset that it
-    names.
+    """Yield the hashes of the parts of the state ``seen`` that the step ``due`` may affect: every region, and the
+    asset that the step's inputs name.
     """
     yield from map(seen.hash_of, seen.region_hashes)
     if "asset" in due.inputs:
@@ -166,7 +179,9 @@ def _iter_part_hashes(seen: State, due: WorkerStep) -> Iterator[str]:
 
 
 def build_idempotency_key(project: str, head: str, transition: str, principal: str) -> str:
-    """Build the idempotency key of a step that this principal proposes on the state ``head``."""
+    """Build the idempotency key with which ``principal`` proposes ``transition`` on the project state whose hash is
+    ``head``.
+    """
     return f"worker:{project}:{head.removeprefix('sha256-')[:32]}:{transition}:{principal[-8:]}"
 
 
@@ -174,7 +189,9 @@ def build_idempotency_key(project: str, head: str, transition: str, principal: s
 
 
 def get_project_or_wait(project: State | None) -> State | WorkerWait:
-    """Return the project if it can proceed, or else the reason why the worker must wait before it does anything.
+    """Return the state ``project`` if the project accepts transitions now.
+
+    Otherwise return a ``WorkerWait`` with the reason.
 
     Raises:
         WorkerGaveUp: The project has ended.
@@ -188,9 +205,10 @@ def get_project_or_wait(project: State | None) -> State | WorkerWait:
 async def attach_window_or_wait(
     client: Client, project: str, name: str, due: WorkerStep, *, chosen: str
 ) -> WorkerStep | WorkerWait:
-    """Return the step with the window that its time class needs now, or a wait until that class opens.
+    """Return the step ``due`` with the id of the open time window of the class ``name``, such as ``plan`` or
+    ``review``. Return a ``WorkerWait`` if that window is closed.
 
-    ``chosen`` is the window to name if callers choose the window themselves.
+    ``chosen`` is the window id to use if the cluster lets callers choose their own windows.
     """
     opening = (await client.windows(project)).classes[name]
     if not opening.open:

@@ -21,12 +21,13 @@ _HASH_HEX_DIGITS = 64
 
 
 class ContentTreeEntry(NamedTuple):
-    """Describes one entry of a tree.
+    """Describes one file, symbolic link or submodule in an ingested tree.
 
     Attributes:
-        hash: Holds the plain SHA-256 of its bytes, as 64 hex digits. The bytes are a file's content, a link's target,
-            or a submodule's commit as text.
-        size: Counts these bytes. The content hash does not include it, since it covers the bytes themselves.
+        hash: Holds the plain SHA-256 of the entry's bytes, as 64 hex digits. The bytes are a file's content, a link's
+            target, or a submodule's commit as text.
+        size: Holds the number of these bytes. It is not part of the content hash, which already covers the bytes
+            themselves.
     """
 
     path: bytes
@@ -48,12 +49,14 @@ def encode_tree(entries: Iterable[ContentTreeEntry]) -> bytes:
 
 
 def compute_content_hash(text: bytes) -> str:
-    """Compute the content hash ``sha256-…`` of a tree's text."""
+    """Compute the content hash ``sha256-…`` of a file tree from ``text``, the result of `encode_tree`."""
     return HASH_PREFIX + compute_hex_digest("content", text)
 
 
 def parse_tree_entries(text: bytes) -> Iterator[ContentTreeEntry]:
-    """Parse the entries in a tree's text. They have no sizes.
+    """Parse ``text``, the result of `encode_tree`, and yield the tree's entries.
+
+    Their sizes are 0, because the text has no sizes.
 
     Raises:
         MalformedTree: The text is not valid.

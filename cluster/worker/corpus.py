@@ -73,7 +73,8 @@ class Corpus:
         return [entry._replace(size=len(self.read_document(entry.hash))) for entry in self._read_tree_entries(wanted)]
 
     def store_index(self, wanted: str) -> Path:
-        """Write the index of a tree and return its path. The same tree gives the same bytes.
+        """Write the index, a JSON list of documents, for the tree with the content hash ``wanted``, and return the
+        index's path. The same tree always gives the same bytes.
 
         Raises:
             ContentMissing: The tree or a document is missing or damaged.
@@ -93,7 +94,8 @@ class Corpus:
         return path
 
     def check_out_tree(self, wanted: str, folder: Path) -> None:
-        """Write the files of a tree into ``folder``, and remove all others. Submodules stay empty.
+        """Write the files of the tree with the content hash ``wanted`` into ``folder``, and remove all other files
+        there. Submodules become empty directories.
 
         Raises:
             ContentMissing: The tree or a document is missing or damaged.
@@ -114,16 +116,16 @@ class Corpus:
         mark.write_text(wanted)
 
     def has_index(self, wanted: str) -> bool:
-        """Return whether the index of a tree is stored here."""
+        """Return whether this corpus has the index of the tree with the content hash ``wanted``."""
         return self._get_index_path(wanted).exists()
 
     def read_document_by_name(self, wanted: str, name: str) -> bytes:
-        """Read the document called ``name`` in the tree with this content hash.
+        """Read the document called ``name`` in the tree with the content hash ``wanted``.
 
-        The name's Unicode form does not matter, because macOS often writes another one than git.
+        Names are compared after Unicode normalization, because macOS and git often use different normal forms.
 
         Raises:
-            ContentMissing: The tree has no such document, or either is missing or damaged.
+            ContentMissing: The tree has no such document, or the tree or the document is missing or damaged.
         """
         for entry in self._read_tree_entries(wanted):
             same = normalize("NFC", entry.path.decode(errors="replace")) == normalize("NFC", name)

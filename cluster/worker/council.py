@@ -1,15 +1,15 @@
 """Runs the workers that a project with a council needs besides nodes and agents.
 
-`swoosh helper` and `swoosh up` use it.
+`swoosh helper` and `swoosh up` use this module.
 
-It runs the ingestion and the execution worker, and provides a default environment: the files of the pinned version in a
-folder on this machine. Several may run for one project, and each step is still taken once.
+It runs the ingestion worker and the execution worker, and provides a default environment: the files of the project's
+pinned content version, in a folder on this machine. Several processes may run these workers for one project, and each
+step is still taken only once. A council that works on the task board is served by ``cluster.agents.councils.driver``
+instead.
 
-A council on the board is served by ``cluster.agents.councils.driver`` instead.
-
-This module does not replace anything that a site provides itself. If an effect receiver or tools are known, a new project may
-need them. So it waits until somebody has allocated assets and pinned tools, or an operator has said that the project
-needs none.
+This module does not replace an environment or tools that a site provides itself. If the cluster knows an effect
+receiver or tools, a new project may need them. So the workers wait until somebody has allocated assets and pinned
+tools, or until an operator has said that the project needs neither.
 """
 
 from __future__ import annotations
@@ -42,18 +42,23 @@ from swoosh.client import Board, Client, State
 from swoosh.client.tasks import HOLD_REGIONS, PROGRESS_ONLY_TRANSITIONS
 
 IDLE_POLL_SECONDS = 10.0
-"""A worker checks an unchanged project again after this time, because some steps become possible through time alone."""
-RETRY_AFTER_GIVING_UP_SECONDS = 60.0
-"""A worker that has given up tries again after this time."""
-CLAIM_TIMEOUT_MS = 24 * 3600 * 1000
-"""After this time, a claimed task of the plan is reopened.
+"""Sets how long a worker waits before it checks an unchanged project again.
 
-Agents that the cluster reports missing lose their tasks earlier.
+The check is needed because some steps become possible merely as time passes.
+"""
+RETRY_AFTER_GIVING_UP_SECONDS = 60.0
+"""Sets how long a worker that has given up waits before it tries again."""
+CLAIM_TIMEOUT_MS = 24 * 3600 * 1000
+"""Sets how long a task of a council's plan may stay claimed before it is reopened.
+
+An agent that the cluster reports as missing loses its tasks earlier.
 """
 
 
 class FolderEnvironmentWorker:
-    """Provides the environment of a project that has allocated no assets."""
+    """Provides the default environment for a project that has allocated no assets, by checking out the ingested
+    content into a local folder.
+    """
 
     regions: tuple[str, ...] = ("Ingestion", "Environment", *HOLD_REGIONS)
 
@@ -77,10 +82,10 @@ class FolderEnvironmentWorker:
 
 
 class CouncilService:
-    """Serves the project of ``board`` once it has a council.
+    """Runs the council's workers for the project of ``board``, once that project has a council.
 
-    ``folder`` stores its content and submissions, and the files of the pinned version. A council on the board needs
-    none of that, but the repository that ``open_content`` returns.
+    ``folder`` stores the project's ingested content and submissions, and a checkout of the pinned content version. A
+    council that works on the task board does not use ``folder``, but the repository that ``open_content`` returns.
     """
 
     def __init__(
@@ -123,15 +128,16 @@ class CouncilService:
             await self._run_worker(awaited, lambda _: None)
             if not awaited.is_on_board:
                 await run_until_first_ends(
-                    self._run_worker(_CouncilWaiter(_is_on_board), lambda _: None),
+                    self._run_worker(_CouncilWaiter(_is_council_on_board), lambda _: None),
                     *map(self._keep_worker_running, self._parts),
                 )
             await CouncilDriver(self._board, await self._open_content(), self._clock, self._say).run()
 
     async def _keep_worker_running(self, part: StepDecider) -> None:
-        """Run one worker forever.
+        """Run the worker ``part`` forever.
 
-        If it gives up, report the reason and retry after a pause, since something must change first.
+        If the worker gives up, report the reason, and run it again only after a pause, because it cannot succeed until
+        something has changed.
         """
         last_error = ""
         while True:
@@ -162,7 +168,10 @@ class CouncilService:
 
 
 class _CouncilWaiter:
-    """Waits until a condition holds for the project. ``is_on_board`` then says where its council works."""
+    """Acts as a worker that only waits until a condition holds for the project's state.
+
+    Afterwards, ``is_on_board`` says whether the project's council works on the task board.
+    """
 
     regions: tuple[str, ...] = ("Council", "Environment")
 
@@ -172,15 +181,18 @@ class _CouncilWaiter:
     async def decide(self, seen: State | None) -> WorkerWait | WorkerDone:
         if seen is None or not self._condition(seen):
             return WorkerWait("a council")
-        self.is_on_board = _is_on_board(seen)
+        self.is_on_board = _is_council_on_board(seen)
         return WorkerDone("there is a council")
 
 
-def _is_on_board(state: State) -> bool:
+def _is_council_on_board(state: State) -> bool:
     return "Board" in state.projection["Council"]
 
 
 def _has_council(state: State) -> bool:
-    """Return whether a project has a council or is electing one. A council that has left the board does not count."""
-    has_left = "Trial" in state.projection["Environment"] and not _is_on_board(state)
+    """Return whether a project has a council or is electing one.
+
+    Return False if the council used to work on the task board and has stopped doing so.
+    """
+    has_left = "Trial" in state.projection["Environment"] and not _is_council_on_board(state)
     return state.projection["Council"]["Phase"] != "PLAN_ROLES" and not has_left

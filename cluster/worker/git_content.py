@@ -16,7 +16,7 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.project import read_repository_address
 from cluster.agents.local.trial import TrialRunner
-from cluster.agents.merger import POLL_SECONDS
+from cluster.agents.merger import LOCAL_BRANCH_POLL_SECONDS
 from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS
 from cluster.agents.policy.text import get_secret_scanner
 from cluster.agents.workspace.factory import WorkspaceFactory
@@ -29,8 +29,8 @@ from swoosh.hashing import HASH_PREFIX, digest_file
 from swoosh.state import TaskRules
 from swoosh.text import replace_unprintable
 
-_BATCH_BYTES = 8 << 20
-"""Files are read in batches of about this size."""
+_READ_BATCH_BYTES = 8 << 20
+"""Sets the approximate total size of the files that are read from git in one batch."""
 
 
 class _TreeEntry(NamedTuple):
@@ -40,24 +40,27 @@ class _TreeEntry(NamedTuple):
     size: int
 
 
-class _ReadFile(NamedTuple):
+class _ScannedFile(NamedTuple):
     entry: ContentTreeEntry
     findings: tuple[SecretFinding, ...]
 
 
 class GitContent:
-    """See ``ProjectContent``. A check may take ``check_seconds``, and ``say`` is told how a trial run goes."""
+    """Implements ``ProjectContent`` by reading the project's git repository.
+
+    ``check_seconds`` limits the duration of a check, and ``say`` gets progress messages about a trial run.
+    """
 
     def __init__(self, workspaces: WorkspaceFactory, check_seconds: float, say: Callable[[str], None]) -> None:
         self._workspaces, self._home, self._say = workspaces, workspaces.home, say
         self._branches = Branches(self._home.git_folder, self._home.remote)
         self._trials = TrialRunner(workspaces, check_seconds, say)
-        self._files: dict[_TreeEntry, _ReadFile] = {}
+        self._files: dict[_TreeEntry, _ScannedFile] = {}
         """The files of the commit that was read last."""
 
     @property
     def poll_seconds(self) -> float:
-        return REMOTE_POLL_SECONDS if self._home.remote else POLL_SECONDS
+        return REMOTE_POLL_SECONDS if self._home.remote else LOCAL_BRANCH_POLL_SECONDS
 
     async def find_default_branch(self) -> str:
         if branch := await self._branches.default_branch():
@@ -73,35 +76,35 @@ class GitContent:
         )
 
     async def hash_content(self, source: str) -> str:
-        return compute_content_hash(encode_tree(each.entry for each in await self._read_files(source)))
+        return compute_content_hash(encode_tree(each.entry for each in await self._hash_and_scan_commit_files(source)))
 
     async def scan(self, source: str) -> Sequence[SecretFinding]:
-        return [finding for each in await self._read_files(source) for finding in each.findings]
+        return [finding for each in await self._hash_and_scan_commit_files(source) for finding in each.findings]
 
     async def run_trial(self, rules: TaskRules) -> None:
         commit = await GitRepository(self._workspaces).find_start_commit(rules)
-        if not await self._trials.has_passed(commit, rules):
+        if not await self._trials.has_same_trial_passed(commit, rules):
             for warning in (await self._trials.run_unless_passed(commit, rules)).warnings:
                 self._say(f"Warning: {warning}")
 
-    async def _read_files(self, source: str) -> list[_ReadFile]:
+    async def _hash_and_scan_commit_files(self, source: str) -> list[_ScannedFile]:
         parsed = CommitSource.parse(source)
         if parsed is None or not await self._branches.fetch_if_missing(parsed.commit):
             raise CommitMissing(f"{source} is not a commit of the project's repository")
         listed = await self._branches.git.read_entries("ls-tree", "-r", "-z", "-l", "--full-tree", parsed.commit)
-        entries = list(map(_parse_entry, listed))
+        entries = list(map(_parse_ls_tree_line, listed))
         files = {each: self._files[each] for each in entries if each in self._files}
-        files |= {each: _read_file(each, each.object.encode()) for each in entries if each.kind == SUBMODULE}
+        files |= {each: _hash_and_scan_file(each, each.object.encode()) for each in entries if each.kind == SUBMODULE}
         for batch in _split_into_batches([each for each in entries if each not in files]):
             contents = await self._branches.git.read_blobs(each.object for each in batch)
             for each, data in zip(batch, contents, strict=True):
-                files[each] = _read_file(each, data)
+                files[each] = _hash_and_scan_file(each, data)
                 await self._workspaces.clock.sleep(0)  # the agents of this process must send their heartbeats
         self._files = files
         return [files[each] for each in entries]
 
 
-def _parse_entry(line: str) -> _TreeEntry:
+def _parse_ls_tree_line(line: str) -> _TreeEntry:
     """Parse a line of ``ls-tree -l``, which is ``<mode> <type> <object> <size>\\t<path>``."""
     head, _, path = line.partition("\t")
     mode, _, name, size = head.split()
@@ -113,18 +116,18 @@ def _split_into_batches(entries: Sequence[_TreeEntry]) -> Iterator[list[_TreeEnt
     for each in entries:
         batch.append(each)
         size += each.size
-        if size >= _BATCH_BYTES:
+        if size >= _READ_BATCH_BYTES:
             yield batch
             batch, size = [], 0
     if batch:
         yield batch
 
 
-def _read_file(listed: _TreeEntry, data: bytes) -> _ReadFile:
+def _hash_and_scan_file(listed: _TreeEntry, data: bytes) -> _ScannedFile:
     entry = ContentTreeEntry(
         listed.path.encode(errors="surrogateescape"), listed.kind, digest_file([data]).removeprefix(HASH_PREFIX)
     )
     if listed.kind == SUBMODULE:
-        return _ReadFile(entry, ())
+        return _ScannedFile(entry, ())
     location = unicodedata.normalize("NFC", replace_unprintable(listed.path))
-    return _ReadFile(entry, tuple(get_secret_scanner().scan_lines(decode_for_scanning(data), location)))
+    return _ScannedFile(entry, tuple(get_secret_scanner().scan_lines(decode_for_scanning(data), location)))

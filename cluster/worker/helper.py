@@ -18,7 +18,7 @@ from urllib.parse import unquote, urlsplit
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.councils.interfaces import ProjectContent
 from cluster.agents.forges import discovery
-from cluster.agents.forges.discovery import LABEL, ForgeConnection, GitRemote
+from cluster.agents.forges.discovery import TASK_ISSUE_LABEL, ForgeConnection, GitRemote
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
 from cluster.agents.home import Home, find_home, open_cached_clone
 from cluster.agents.interfaces import SandboxMode
@@ -37,18 +37,19 @@ from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.state import Delivery, ForgeKind
 
 SERVICE_RETRY_SECONDS = 60.0
-"""A project's failed service is restarted after this time."""
+"""Sets how long the helper waits before it restarts a project's merger or council service after a failure."""
 LISTING_RETRY_SECONDS = 1.0
-"""The helper waits this long before it asks the cluster for its projects again."""
+"""Sets how long the helper waits before it asks an unavailable cluster for the list of projects again."""
 FAILURE_REMINDER_SECONDS = 3_600.0
-"""A lasting failure is reported again at this interval."""
+"""Sets the interval at which the helper reports the same failure of a project's service again."""
 
 
 @dataclass(frozen=True, slots=True)
 class ForgeAccess:
-    """Says how to reach the projects' forges. ``api`` is the address of the API, if it is not the usual one.
+    """Says how the helper reaches the forges of its projects.
 
-    ``only_pull_requests`` is the kind of forge that ``--pull-requests`` names. Without it, issues are followed too.
+    ``api`` is the address of the forge's API, or None for the default address. ``only_pull_requests`` is the kind of
+    forge that the option ``--pull-requests`` names. If it is None, the helper also turns the forge's issues into tasks.
     """
 
     tokens: TokenFinder
@@ -58,24 +59,29 @@ class ForgeAccess:
 
 @dataclass(frozen=True, slots=True)
 class HelperSettings:
-    """Says which projects to serve (all, if none is named), and how. With a ``forge``, pull requests replace merges."""
+    """Holds the settings of `swoosh helper`.
+
+    An empty ``projects`` means that all projects are served. If ``forge`` is set, the helper opens pull requests
+    instead of merging.
+    """
 
     projects: Collection[str] = ()
     check_seconds: float = CHECK_SECONDS
     sandbox: SandboxMode = SandboxMode.OFF
     forge: ForgeAccess | None = None
     excluded: Collection[str] = ()
-    """Projects that another process serves."""
+    """Lists the projects that the helper skips because another process serves them."""
 
-    def includes(self, project: str) -> bool:
+    def includes_project(self, project: str) -> bool:
         """Return whether the helper serves this project."""
         return project not in self.excluded and (not self.projects or project in self.projects)
 
 
 class HelperService(Enum):
-    """Lists the services that a project may need.
+    """Lists the services that the helper can run for a project.
 
-    Each value is the prefix of the transitions that make the service necessary.
+    Each value is a prefix of transition names. The helper starts a service for a project when it sees a transition with
+    that prefix.
     """
 
     MERGING = "TASK"
@@ -83,9 +89,9 @@ class HelperService(Enum):
 
 
 class _SharedStreamBoard(MergerBoard):
-    """Implements a board whose changes come from the helper's single event stream.
+    """Implements a project's board that learns of changes from the helper's single event stream for all projects.
 
-    It also reports merges and reopened tasks.
+    The board also prints a message for each task that is merged or reopened.
     """
 
     def __init__(self, client: Client, project: str, clock: Clock, say: Callable[[str], None]) -> None:
@@ -138,7 +144,10 @@ class Helper:
     say: Callable[[str], None]
 
     async def run(self) -> None:
-        """Merge for each project from its first task on, and serve its council from the first election on."""
+        """Watch the cluster's projects forever.
+
+        Start a merger for each project once it has a task, and a council service once its council's election has begun.
+        """
         boards: dict[str, dict[HelperService, _SharedStreamBoard]] = {}
         serving: list[asyncio.Future[None]] = []
         try:
@@ -150,7 +159,7 @@ class Helper:
                 else:  # the stream has just begun, or has a gap
                     needed = await self._fetch_needed_services()
                 for project, services in needed.items():
-                    if not self.settings.includes(project):
+                    if not self.settings.includes_project(project):
                         continue
                     served = boards.setdefault(project, {})
                     for service in services:
@@ -182,7 +191,7 @@ class Helper:
                 if service is HelperService.MERGING:
                     await self._run_merger(board, home)
                 else:
-                    opening = partial(self._open_content, board, home)
+                    opening = partial(self._open_project_content, board, home)
                     await CouncilService(
                         self.client, board, home.folder / "content", self.clock, board.print_project_message, opening
                     ).run()
@@ -193,8 +202,11 @@ class Helper:
                     board.print_project_message(problem)
                 await self.clock.sleep(SERVICE_RETRY_SECONDS)
 
-    async def _open_content(self, board: _SharedStreamBoard, home: Home) -> ProjectContent:
-        """Return the repository for a council on the board. Git may need the forge's token to read it."""
+    async def _open_project_content(self, board: _SharedStreamBoard, home: Home) -> ProjectContent:
+        """Open the project's repository as the content for a council that works on the task board.
+
+        Connect to the forge first, if one is configured, because git may need the forge's token to read the repository.
+        """
         if access := self.settings.forge:
             await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
         return GitContent(
@@ -224,10 +236,10 @@ class Helper:
         delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
         delivering = merger(forge=forge, delivery=delivery)
         if kind is None:
-            found = await discovery.check_rights(connection)
+            found = await discovery.check_token_rights(connection)
             await discovery.check_push_access(connection, (await board.read()).rules.base, self.clock)
-            if not await _is_made_for_brief(board):
-                await discovery.create_label(connection, found)
+            if not await _is_project_made_for_brief(board):
+                await discovery.ensure_task_label(connection, found)
                 issues.append(
                     IssueSync(
                         board,
@@ -235,16 +247,17 @@ class Helper:
                         self.clock,
                         board.print_project_message,
                         is_on_base_branch=delivering.base_branch.is_on_base_branch,
-                        label=LABEL,
+                        label=TASK_ISSUE_LABEL,
                     )
                 )
         board.print_project_message(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         await run_until_first_ends(delivering.run(), *(each.run() for each in issues))
 
     async def _connect_to_forge(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
-        """Connect to the project's forge.
+        """Connect to the forge that hosts the project's ``remote``.
 
-        With ``--pull-requests``, the token is used for any project's host, and may lack the right to push.
+        With the option ``--pull-requests``, the forge token is used for whichever host a project names, and need not
+        have the right to push.
         """
         kind = access.only_pull_requests
         named_by = HostChosenBy.USER if kind or access.api or self.settings.projects else HostChosenBy.PROJECT
@@ -258,14 +271,17 @@ def _list_needed_services(phases: Mapping[str, str]) -> list[HelperService]:
     return [HelperService.MERGING] * ("Tasks" in phases) + [HelperService.COUNCIL] * has_council
 
 
-async def _is_made_for_brief(board: _SharedStreamBoard) -> bool:
-    """Return whether a project was created for one brief. The other issues of its repository are not its tasks."""
+async def _is_project_made_for_brief(board: _SharedStreamBoard) -> bool:
+    """Return whether the project was created to carry out a single Design Brief.
+
+    If so, the other issues in its repository must not become its tasks.
+    """
     state = await board.client.state(board.project, projection=["Meta", "Council"])
     return bool(state and state.projection["Meta"].get("Formation") and state.projection["Council"].get("Board"))
 
 
 async def _open_project_repository(client: Client, project: str) -> Home:
-    """Return the project's repository if it is on this machine, or else a clone of it.
+    """Return the project's repository if it is on this machine, and otherwise a cached clone of the repository.
 
     Raises:
         GitError: The repository cannot be reached.

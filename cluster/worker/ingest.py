@@ -39,7 +39,7 @@ from swoosh.state import Policy
 
 REF_POLL_SECONDS = 30.0
 _ISSUE_URL_MARKER = "/issues/"
-"""The URL of an issue contains this at GitHub, GitLab, Gitea and Forgejo."""
+"""Recognises the URL of an issue, which contains this text at GitHub, GitLab, Gitea and Forgejo."""
 BUILT_IN_SCANNER = Scanner(BUILT_IN)
 
 
@@ -47,10 +47,11 @@ class IngestionWorker:
     """Decides which step is due in the ingestion of one project.
 
     Args:
-        repository: Names the repository to ingest, in the form of ``repository_of``. None means the project's own.
+        repository: Names the repository to ingest, in the form that ``parse_repository_address`` returns. None means
+            the project's own repository.
         ref: Names the branch, tag, full ref name or commit.
-        follow: Builds a new version each time the ref moves.
-        scanner: Finds content in a document that the policy forbids.
+        follow: Says whether to ingest a new version each time the ref moves.
+        scanner: Finds secrets in the documents.
     """
 
     regions: tuple[str, ...] = ("Meta", "Ingestion", "Execution", *HOLD_REGIONS)
@@ -112,7 +113,10 @@ class IngestionWorker:
     async def _decide_build_step(
         self, phase: str, ingestion: dict[str, Any], source: CommitSource, policy: Policy
     ) -> WorkerStep:
-        """Return the next step of a build in progress. Content that is missing from the corpus is fetched again."""
+        """Return the next step for an ingestion in the phase FETCH, VALIDATE or INDEX.
+
+        Fetch the content again if it is missing from the corpus.
+        """
         try:
             if phase == "FETCH":
                 return WorkerStep(
@@ -136,7 +140,10 @@ class IngestionWorker:
         return WorkerStep("INGESTION_FAILED", {"reason": self._failed[1]})
 
     def _validate_content(self, entries: list[ContentTreeEntry], policy: Policy) -> WorkerStep:
-        """Validate and scan the content. Findings that a policy signer has released before do not count again."""
+        """Validate the ingested files and scan them for secrets. Return the step that accepts or rejects the content.
+
+        Findings that a policy signer has already released from quarantine are ignored.
+        """
         found = validation.find_tree_problems(entries, lambda link: self._corpus.read_document(link.hash))
         fault = validation.summarize_problems(found)
         if fault is not None:
@@ -171,8 +178,8 @@ class IngestionWorker:
         return WorkerStep("INGESTION_REINDEX_REQUESTED", {"reason": reason, "sources": [str(newest)]})
 
     async def _describe_unindexed_commit(self, ingestion: dict[str, Any], repository: str) -> str:
-        """Return a note if the ref may point to a commit that is not indexed, for a run that does not follow the
-        ref.
+        """Return a note for the user if the git ref may now point to a commit that is not indexed, and otherwise an
+        empty string. The note is for a run without ``--follow``.
         """
         try:
             newest = await self._git.resolve_ref(repository, self._ref)
@@ -185,10 +192,12 @@ class IngestionWorker:
     # --- leaves -------------------------------------------------------------------------------------------------------
 
     async def _load_or_fetch_tree(self, content: str, source: CommitSource) -> list[ContentTreeEntry]:
-        """Return the entries of the tree with this content hash, from the corpus or else from its source.
+        """Return the entries of the tree with the content hash ``content``.
+
+        Read them from the corpus, or fetch the commit ``source`` if the corpus lacks them.
 
         Raises:
-            UnacceptableContent: The source has different content.
+            UnacceptableContent: The commit has different content.
         """
         try:
             return self._corpus.read_tree(content)
@@ -199,7 +208,11 @@ class IngestionWorker:
         return self._corpus.read_tree(content)
 
     async def _is_already_indexed(self, newest: CommitSource, ingestion: dict[str, Any]) -> bool:
-        """Return whether another worker has indexed this commit, although the sources name no commit."""
+        """Return whether the project's ingested content equals the content of the commit ``newest``.
+
+        This detects another worker's ingestion whose sources name no commit, so return False if the sources do name a
+        commit.
+        """
         if any(map(CommitSource.parse, ingestion["SourceSet"])):
             return False
         try:
@@ -208,7 +221,9 @@ class IngestionWorker:
             return False
 
     async def _ensure_index_stored(self, ingestion: dict[str, Any]) -> None:
-        """Make sure that the pinned version is stored here, even if another machine built it."""
+        """Make sure that the local corpus has the files and index of the project's pinned content version, even if
+        another machine has ingested that version.
+        """
         sources = [CommitSource.parse(text) for text in ingestion["SourceSet"] if _ISSUE_URL_MARKER not in text]
         content = ingestion["ContentHash"]
         if not self._corpus.has_index(content) and len(sources) == 1 and sources[0] is not None:
@@ -232,13 +247,13 @@ class IngestionWorker:
             raise WorkerGaveUp(f"name a repository: the project's own cannot be used: {error}") from None
 
     async def _resolve_current_source(self, ingestion: dict[str, Any], repository: str) -> CommitSource:
-        """Return the source that is being ingested.
+        """Return the repository and commit that the project is ingesting.
 
-        If no commit was named, resolve the ref. WHOOSH's callers name only the repository, or only issues, which are
-        tasks and not content.
+        If the project's sources name no commit, resolve the worker's git ref instead. That happens because WHOOSH's
+        callers name only the repository, or only issues, which are tasks and not content.
 
         Raises:
-            WorkerGaveUp: The source is in another repository.
+            WorkerGaveUp: The project is ingesting another repository.
         """
         named = [each for each in ingestion["SourceSet"] if _ISSUE_URL_MARKER not in each]
         source = CommitSource.parse(named[0]) if len(named) == 1 else None

@@ -43,7 +43,10 @@ class CommittedEnvironment(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class TeardownWorker:
-    """Removes the environment that exists when it starts, and no later one."""
+    """Removes the project environment that exists when the worker starts.
+
+    An environment that is allocated later is left alone.
+    """
 
     regions: tuple[str, ...] = ("Environment", "Execution")
 
@@ -62,8 +65,10 @@ class TeardownWorker:
 
 
 class ProvisioningWorker:
-    """Creates the environment, and reverts it if a step takes longer than ``patience`` seconds. It remembers only how
-    long it has waited, and the allocation that it builds."""
+    """Provisions a project's environment, and reverts all assets if one step takes longer than ``patience`` seconds.
+
+    The worker remembers only how long it has waited, and which allocation it is provisioning.
+    """
 
     regions = TeardownWorker.regions
 
@@ -102,8 +107,10 @@ class ProvisioningWorker:
 
 
 class NoAssetsWorker:
-    """Confirms that the project needs no assets for its present content. With ``follow``, it does so for each later
-    version too."""
+    """Confirms that a project's environment needs no assets for the current content version.
+
+    With ``follow``, the worker confirms the same for each later version.
+    """
 
     regions: tuple[str, ...] = ("Ingestion", "Environment", *HOLD_REGIONS)
 
@@ -171,7 +178,10 @@ def decide_provisioning_step(
 def decide_teardown_step(
     seen: CommittedEnvironment, execution: str, reason: str
 ) -> WorkerStep | WorkerWait | WorkerDone:
-    """Return the next step to remove the environment."""
+    """Return the next step that removes a project's environment, or the reason to wait, or that the removal is done.
+
+    ``execution`` is the project's execution phase.
+    """
     if seen.phase == "ALLOCATE":
         return WorkerDone("nothing is provisioned")
     if execution not in ("IDLE", "PLAN"):
@@ -199,5 +209,5 @@ def _decide_next_asset_step(seen: CommittedEnvironment) -> WorkerStep | WorkerWa
 
 
 def compute_environment_hash(assets: dict[str, Asset]) -> str:
-    """Compute the environment's hash, which covers every asset with its receipt."""
+    """Compute the hash of a project's environment from the name, kind, units and receipt of each asset."""
     return digest("environment", {name: [each.kind, each.units, each.receipt] for name, each in assets.items()})

@@ -28,14 +28,16 @@ from swoosh.hashing import digest
 
 MAX_BODY_BYTES = 64 * 1024
 MIN_FREE_DISK_BYTES = 64 << 20
-"""With less free disk space than this, an asset's health is amber."""
+"""Sets the free disk space below which the receiver reports an asset's health as amber."""
 _SAFE_NAME_PATTERN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]*")
 
 RequestHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 class FileLedger:
-    """Stores lines in a file, each on disk before `append` returns. Only one program can have the file open.
+    """Stores the effect receiver's ledger as lines in a file.
+
+    Each line is on disk before `append` returns. A lock ensures that only one program has the file open.
 
     Raises:
         OSError: The file cannot be opened or created, or another program has it open.
@@ -50,7 +52,7 @@ class FileLedger:
         return iter(self._path.read_bytes().split(b"\n")[:-1])  # a crash may leave half a line
 
     def append(self, line: bytes) -> None:
-        """Add a line."""
+        """Append ``line`` durably to the ledger file. A disk error ends the process."""
         try:
             append_file.append_lines(self._path, line + b"\n")
         except OSError as error:
@@ -107,7 +109,10 @@ def _to_safe_file_name(name: str) -> str:
 
 
 def build_receiver_app(receiver: EffectReceiver, token: str = "") -> web.Application:
-    """Build the HTTP application for the receiver's protocol. If a token is given, every request needs it."""
+    """Build the HTTP application with the effect receiver's routes.
+
+    If ``token`` is not empty, every request must send it as a bearer token.
+    """
 
     @web.middleware
     async def guarded(request: web.Request, handler: RequestHandler) -> web.StreamResponse:
@@ -135,10 +140,10 @@ def build_receiver_app(receiver: EffectReceiver, token: str = "") -> web.Applica
 async def serve_receiver(
     root: Path, host: str, port: int, *, units: int, token: str, say: Callable[[str], None]
 ) -> None:
-    """Serve until SIGTERM or SIGINT.
+    """Run an effect receiver that stores its ledger and assets below ``root``, until SIGTERM or SIGINT arrives.
 
     Raises:
-        OSError: The root or the port cannot be used.
+        OSError: The root directory or the port cannot be used.
         ValueError: The ledger is damaged.
     """
     assets = root / "assets"

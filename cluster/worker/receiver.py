@@ -47,13 +47,18 @@ class AssetEffectRequest(msgspec.Struct, frozen=True):
 
     @property
     def receipt(self) -> str:
-        """Return the request's receipt. The same effect always gives the same receipt."""
+        """Return the receipt for this request, which is a hash of its cluster, project, asset, effect and action.
+
+        A repeated request therefore gets the same receipt.
+        """
         names = {"cluster_id": self.cluster_id, "project": self.project, "asset": self.asset}
         return digest("receipt", {**names, "effect": self.effect, "action": self.action})
 
 
 class RequestLedger(Protocol):
-    """Stores lines that are durable once `append` has returned."""
+    """Declares a store for the effect receiver's requests, one per line. A line is durable once `append` has
+    returned.
+    """
 
     def __iter__(self) -> Iterator[bytes]: ...
 
@@ -68,7 +73,7 @@ class AssetStore(Protocol):
     def clear(self, project: str, asset: str) -> None: ...
 
     def fault(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
-        """Return the severity and description of a problem with an asset that should exist, or None if it is
+        """Return the severity and description of a problem with a provisioned asset, or None if the asset is
         healthy.
         """
         ...
@@ -82,7 +87,10 @@ class ReceiverResponse(NamedTuple):
 
 
 class EffectReceiver:
-    """Handles the effect requests of one cluster, which is the first one that sends a request."""
+    """Handles requests to provision and revert assets.
+
+    The receiver serves only one cluster: the first cluster that sends it a request.
+    """
 
     def __init__(self, ledger: RequestLedger, ground: AssetStore, units: int) -> None:
         """Restore the state from the ledger. ``units`` is the total capacity.
@@ -110,7 +118,7 @@ class EffectReceiver:
         refusal = self._find_refusal(request)
         if refusal is not None:
             return refusal
-        if not self._is_repeated(request):
+        if not self._is_repeated_request(request):
             self._ledger.append(canonical.encode(msgspec.to_builtins(request)))
         self._remember_request(request)
         exits.failpoint("receiver.written")
@@ -144,21 +152,22 @@ class EffectReceiver:
             return ReceiverResponse(
                 409, {"error": f"this asset has a later request: term {previous.term}, index {previous.index}"}
             )
-        if request.action == "provision" and not self._is_repeated(request):
+        if request.action == "provision" and not self._is_repeated_request(request):
             free = self._units - self._count_used_units()
             if request.units > free:
                 return ReceiverResponse(503, {"error": f"{request.units} units are needed; {free} are free"})
         return None
 
-    def _is_repeated(self, request: AssetEffectRequest) -> bool:
+    def _is_repeated_request(self, request: AssetEffectRequest) -> bool:
         previous = self._last.get((request.project, request.asset))
         return previous is not None and previous.effect == request.effect
 
     def _remember_request(self, request: AssetEffectRequest) -> None:
-        """Remember the last request for an asset.
+        """Remember ``request`` in memory as the latest request for its asset.
 
-        A repeated request with a later term is not written to the ledger. After a restart the older term is known
-        instead, which can admit only the same request again.
+        A repeat of a request in a later Raft term is remembered here, but is not written to the ledger. So after a
+        restart, the receiver knows only the older term. That is safe, because the older term lets nothing through
+        except the same request again.
         """
         self._last[request.project, request.asset] = request
 
@@ -174,7 +183,11 @@ class EffectReceiver:
 
 
 def _is_outdated_request(request: AssetEffectRequest, seen: AssetEffectRequest) -> bool:
-    """Return whether a request is older than the last one. Each log index belongs to one effect."""
+    """Return whether ``request`` is older than ``seen``, the latest request for the same asset.
+
+    A request with the same log index but another effect also counts as outdated, because each log index belongs to one
+    effect.
+    """
     if request.index == seen.index and request.effect != seen.effect:
         return True
     return request.term < seen.term or request.index < seen.index

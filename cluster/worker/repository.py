@@ -34,7 +34,10 @@ INHERITED_GIT_VARIABLES = (
     "HTTPS_PROXY",
     "NO_PROXY",
 )
-"""Git inherits these environment variables. HOME gives it the user's credential helpers."""
+"""Lists the environment variables that git inherits from this process.
+
+HOME lets git find the user's credential helpers.
+"""
 _NONINTERACTIVE_GIT_ENVIRONMENT = {
     "GIT_ALLOW_PROTOCOL": ":".join(ALLOWED_GIT_SCHEMES),
     "GIT_SSH_COMMAND": "ssh -oBatchMode=yes",
@@ -53,13 +56,14 @@ _GIT_CONFIG_OVERRIDES = (
 KINDS_BY_GIT_MODE = {b"100644": FILE, b"100664": FILE, b"100755": EXECUTABLE, b"120000": SYMLINK, b"160000": SUBMODULE}
 _OBJECT_FORMATS_BY_LENGTH = {40: "sha1", 64: "sha256"}
 _MAX_AVERAGE_ENTRY_BYTES = 2_048
-"""The entries of a tree listing may take at most this many bytes on average."""
+"""Limits the size of the output of ``git ls-tree``, as an average number of bytes for each allowed document."""
 
 
 class RepositoryLimits(NamedTuple):
-    """Limits the size of a repository.
+    """Limits the size of a repository that is ingested, and the time for fetching it.
 
-    The byte limits apply both as sent and as unpacked, and ``seconds`` applies to one command.
+    The byte limits apply both to the transferred data and to the unpacked files. ``seconds`` limits each single git
+    command.
     """
 
     total_bytes: int = 256 << 20
@@ -69,7 +73,7 @@ class RepositoryLimits(NamedTuple):
 
 
 class RepositoryUnreachable(Exception):
-    """Signals that git failed, for the reason given. It may succeed later."""
+    """Signals that a git command failed, and that a later attempt may succeed. The message gives the reason."""
 
 
 class UnacceptableContent(Exception):
@@ -90,7 +94,7 @@ class CommitSource(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> CommitSource | None:
-        """Parse a source. Return None if the text is another kind of address."""
+        """Parse text of the form ``git+<repository>@<commit>``. Return None if the text has any other form."""
         repository, at, commit = text.removeprefix("git+").rpartition("@")
         if not text.startswith("git+") or not at or not is_commit(commit):
             return None
@@ -151,10 +155,12 @@ class GitRepositoryReader:
         return corpus.store_tree([ContentTreeEntry(leaf.path, leaf.kind, kept[leaf.object]) for leaf in leaves])
 
     async def _run_git(self, place: Path, *words: str, send: bytes = b"", most: int = 0) -> Path:
-        """Run git in ``place``, and return the file that holds its output.
+        """Run git with the arguments ``words`` in the directory ``place``, and return the path of the file that holds
+        its output. ``send`` is its standard input.
 
-        Git runs in its own session, so that it has no terminal for prompts and ends together with its children. Each
-        file that it writes, such as a pack, is cut off after ``most`` bytes, by default the total limit.
+        Git runs in its own session, so that it has no terminal for prompts and can be killed together with its
+        children. Each file that git writes, such as a pack, is cut off after ``most`` bytes. If ``most`` is 0, the
+        limit is the repository's total size limit.
 
         Raises:
             RepositoryUnreachable: Git failed, or took too long.
@@ -199,7 +205,10 @@ class _ListedTreeEntry(NamedTuple):
 
 
 def _read_git_errors(said: Path) -> str:
-    """Read git's own last error messages. Text from the server is left out."""
+    """Return the last two error messages in the file ``said``, which holds git's standard error.
+
+    Lines that the remote server has sent are left out.
+    """
     lines = said.read_text("ascii", "replace").splitlines()
     complaints = [line for line in lines if line.startswith(("fatal:", "error:"))]
     return "".join(c if " " <= c <= "~" else "?" for c in "; ".join(complaints[-2:])[:500])

@@ -45,15 +45,16 @@ MAX_BRIEF_BYTES = 1 << 20
 
 
 class ExecutionSettings(NamedTuple):
-    """Holds an operator's settings for running a project.
+    """Holds an operator's settings for the execution worker of a project.
 
     Attributes:
-        pins: Maps each tool that the council works with to its version, if it uses tools.
+        pins: Maps each tool that the council works with to its version, if the council uses tools.
         brief: Names the Design Brief, as a path within the ingested content.
         brief_file: Names a local file to use as the brief instead.
         approve: Says whether the worker approves accepted work, or leaves that to a person.
-        terms: Says how long plan and claims last: ``plan_beats``, ``plan_ms``, ``claim_beats``, ``claim_ms``.
-        follow: Says whether to wait for the next plan after a delivery.
+        terms: Says how long a plan and a claim last, with the keys ``plan_beats``, ``plan_ms``, ``claim_beats`` and
+            ``claim_ms``.
+        follow: Says whether to wait for the next plan after a plan has been delivered.
     """
 
     pins: Mapping[str, str] = {}
@@ -100,8 +101,10 @@ class ExecutionWorker:
                 return await self._decide_reverb_step(regions)
 
     def _track_plan_and_pins(self, regions: dict[str, Any]) -> None:
-        """Remember the locked plan, and adopt tool pins that somebody else set after this worker's own were in
-        force.
+        """Remember the project's locked plan.
+
+        Also adopt the council's tool pins (the pinned tool versions) if somebody else has changed them after this
+        worker's own pins took effect.
         """
         pins, plan = regions["Council"]["ToolPins"], regions["Execution"]["Plan"]
         if pins == self._pins:
@@ -209,7 +212,9 @@ class ExecutionWorker:
             raise WorkerGaveUp(f"the brief: {error}") from None
 
     def _store_submission(self, execution: dict[str, Any]) -> str:
-        """Store the document to submit and return its hash. The same state gives the same bytes."""
+        """Store the submission document, which lists the plan's tasks with their evidence, in the corpus, and
+        return its hash. The same ``execution`` state always gives the same bytes.
+        """
         tasks = {
             name: {"title": task["Title"], "owner": task["Owner"], "evidence": task["Evidence"]}
             for name, task in execution["Tasks"].items()
@@ -225,7 +230,10 @@ class ExecutionWorker:
         return HASH_PREFIX + self._corpus.store_document(canonical.encode(delivery))
 
     def _may_deadline_have_passed(self, plan: dict[str, Any]) -> bool:
-        """Return whether the plan's time may have run out. The guard decides that, by the log entry's time and beat."""
+        """Return whether the deadline of ``plan`` may have passed.
+
+        This is only an estimate, because the statechart's guard decides by the time and beat of the log entry.
+        """
         deadline_ms = plan["DeadlineMs"]
         return bool(plan["DeadlineBeat"] or (deadline_ms and deadline_ms <= self._clock.wall_us() // 1000))
 
@@ -265,7 +273,12 @@ def _list_unready_regions(regions: dict[str, Any]) -> list[str]:
 
 
 def _count_verdicts(task: dict[str, Any]) -> tuple[int, int]:
-    """Count the approvals and rejections, or only an operator's verdict. The guard decides which of them are valid."""
+    """Return the numbers of approvals and of rejections of a council's task.
+
+    If an operator has given a verdict, count only operators' verdicts.
+
+    Whether a verdict is valid is not checked here, because the statechart's guard decides that.
+    """
     verdicts = task["Verdicts"].values()
     words = [each["Verdict"] for each in [each for each in verdicts if each.get("ByOperator")] or verdicts]
     return words.count("approve"), words.count("reject")
@@ -278,8 +291,9 @@ def _is_plan_submitted(execution: dict[str, Any]) -> bool:
 
 
 def _choose_window_id(regions: dict[str, Any]) -> str:
-    """Choose the window to name if callers pick their own: the active window during a plan, or a new one for the
-    next plan.
+    """Return the window id to use if the cluster lets callers choose their own time windows.
+
+    That is the active window while a plan is running, and a new window for the next plan.
     """
     execution = regions["Execution"]
     if execution["Phase"] in ("WORK", "REVIEW") or (

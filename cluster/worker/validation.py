@@ -23,7 +23,8 @@ _LFS_POINTER_MESSAGE = "is a Git LFS pointer, not the file itself; commit the fi
 def find_tree_problems(
     entries: Sequence[ContentTreeEntry], target_of: Callable[[ContentTreeEntry], bytes]
 ) -> dict[str, list[str]]:
-    """Return the problems found by each check. An empty list means that the check passed.
+    """Check the documents, names and links of a fetched tree, and return the problems of each check, keyed by the
+    check's name. An empty list means that the check passed.
 
     Args:
         target_of: Returns a document's bytes, or a symbolic link's target as written in the tree.
@@ -55,7 +56,7 @@ def _is_lfs_pointer(entry: ContentTreeEntry, target_of: Callable[[ContentTreeEnt
 
 
 def summarize_problems(found: dict[str, list[str]]) -> str | None:
-    """Join the first problems into one sentence. Return None if there are none."""
+    """Join the first few problems from `find_tree_problems` into one message. Return None if there are no problems."""
     listed = [fault for check in found.values() for fault in check]
     more = f"; and {len(listed) - _MAX_PROBLEMS_SHOWN} more" if len(listed) > _MAX_PROBLEMS_SHOWN else ""
     return "; ".join(listed[:_MAX_PROBLEMS_SHOWN]) + more if listed else None
@@ -80,10 +81,11 @@ def find_path_problem(path: bytes) -> str | None:
 
 
 def find_link_problem(path: bytes, target: bytes) -> str | None:
-    """Return the reason why a symbolic link is refused, or None if it is acceptable.
+    """Return the reason why the symbolic link at ``path`` might point outside the tree, or None if the link is
+    acceptable.
 
-    ``..`` is allowed only at the beginning. There it leaves a real directory, so counting is enough. After a name,
-    which may itself be a link, it could lead anywhere.
+    The link's ``target`` may have ``..`` only at its beginning. There, each ``..`` leaves a real directory, so it is
+    enough to count them. After a name, which may itself be a link, ``..`` could lead anywhere.
     """
     parts = target.split(b"/")
     climbs = next((place for place, part in enumerate(parts) if part != b".."), len(parts))

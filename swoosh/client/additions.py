@@ -25,21 +25,29 @@ _NDJSON_CONTENT_TYPE = "application/x-ndjson"
 _FIELDS_RENEWED_ON_RETRY = frozenset({"hlc", "window_id"})
 
 FieldValueSource = Callable[[str], str]
-"""Returns a new value for the named field at each call, or an empty string if there is nothing to add."""
+"""Takes the name of a field that a request lacks, such as ``hlc``, and returns a fresh value for it.
+
+An empty string means that the field should not be added.
+"""
 
 
 class Place(Enum):
-    """Says where a route expects the added values: in headers, in the body, or nowhere."""
+    """Says where a route expects the idempotency key, HLC and window that the shim adds to a request: in headers,
+    in the body, or nowhere.
+    """
 
     HEADERS = auto()
-    """WHOOSH's routes expect headers.
+    """WHOOSH's routes expect the added values in headers.
 
-    If no key is sent, the node derives one from method, path, caller, body and generation.
+    If no idempotency key is sent, the node derives a key from the method, path, caller, body and generation.
     """
     BODY = auto()
-    """The routes for proposals expect the values in the body."""
+    """The routes for proposals expect the idempotency key, HLC and window in the request's body."""
     NOWHERE = auto()
-    """All other routes need nothing added. They serve signed facts, orders, commands, messages and reads."""
+    """All other routes need no idempotency key, HLC or window added.
+
+    These routes serve signed facts, orders, commands, messages and reads.
+    """
 
 
 class OriginalRequest(NamedTuple):
@@ -63,14 +71,18 @@ class AmendedRequest(NamedTuple):
 
 
 def locate_added_fields(path: str) -> Place:
-    """Return where a POST to this path expects the added values."""
+    """Return where a POST to ``path`` expects an added idempotency key, HLC and window: in headers, in the body, or
+    nowhere.
+    """
     if path in ("/transition", "/transitions"):
         return Place.BODY
     return Place.HEADERS if path.startswith(("/api/v1/", "/webhooks/")) else Place.NOWHERE
 
 
 def amend_request(call: OriginalRequest, source: FieldValueSource) -> AmendedRequest:
-    """Add the missing values to a request, as far as ``source`` provides them."""
+    """Add a missing idempotency key, HLC and window to the request ``call``, as far as ``source`` provides values
+    for them.
+    """
     header_fields = _read_header_fields(call.headers)
     match locate_added_fields(call.path):
         case Place.HEADERS:
@@ -87,9 +99,10 @@ def amend_request(call: OriginalRequest, source: FieldValueSource) -> AmendedReq
 def derive_idempotency_key(proposal: Mapping[str, Any], call: str = "") -> str:
     """Derive an idempotency key for a proposal that has none, by hashing all its fields except the HLC and the window.
 
-    A proposal that names the state it was decided on is always the same operation, whichever node it is sent to,
-    because no state occurs twice. A proposal decided on ``genesis`` may be a new operation each time, so its key also
-    depends on ``call``. The exception is the creation of a project, which happens only once.
+    A proposal that names the state hash on which it was decided is always the same operation, because no state occurs
+    twice. A proposal that names the placeholder ``genesis`` instead may be a new operation each time, so its key also
+    depends on ``call``, which identifies the caller's request. The exception is the creation of a project, which
+    happens only once.
     """
     hashed_fields = {
         name: value for name, value in proposal.items() if name not in _FIELDS_RENEWED_ON_RETRY and name != "idem_key"
@@ -118,9 +131,10 @@ def _get_header(headers: Mapping[str, str], name: str) -> str:
 def _amend_proposal(
     body: bytes, said: Mapping[str, str], source: FieldValueSource, position: int = 0
 ) -> AmendedRequest:
-    """Add the missing fields to an unsigned proposal.
+    """Add a missing idempotency key, HLC and window to the unsigned proposal in ``body``.
 
-    Take each from its header if there is one, and otherwise from ``source``.
+    Take each value from ``said``, the values in the request's headers, if it is there, and otherwise from ``source``.
+    Leave a signed or malformed body unchanged.
     """
     unchanged = AmendedRequest({}, body, {})
     try:
@@ -145,7 +159,9 @@ def _amend_proposal(
 
 
 def _amend_batch(call: OriginalRequest, source: FieldValueSource) -> bytes:
-    """Amend each unsigned proposal of a JSON array or of NDJSON lines separately. Headers do not apply to a batch."""
+    """Add a missing idempotency key, HLC and window to each unsigned proposal of a batch, which is a JSON array or
+    NDJSON lines. Return the new body. Values in the request's headers are not used for a batch.
+    """
     lines = _get_header(call.headers, "Content-Type").partition(";")[0].strip().lower() == _NDJSON_CONTENT_TYPE
     if lines:
         members = call.body.splitlines()

@@ -27,7 +27,7 @@ class ClientError(Exception):
 
 
 class Invalid(ClientError, Malformed, ValueError):
-    """The call or its arguments are wrong, and nothing was sent."""
+    """Reports that a call to the SDK or its arguments are wrong. Nothing was sent to the cluster."""
 
 
 class Unavailable(ClientError):
@@ -43,7 +43,7 @@ class Unavailable(ClientError):
 
 
 class Rejected(ClientError):
-    """The cluster answered a read with a refusal."""
+    """Reports that the cluster refused a read request."""
 
     def __init__(self, code: str, reasons: tuple[str, ...]) -> None:
         super().__init__(f"{code}: {'; '.join(reasons)}" if reasons else code)
@@ -54,10 +54,9 @@ class Rejected(ClientError):
 class Accepted(msgspec.Struct, frozen=True):
     """Reports that a proposal was committed and applied.
 
-    If ``duplicate`` is set, it was applied earlier, and the hashes are from that time.
-
-    For a dry run, it would have been applied to ``state_pre_hash``, and ``changes`` lists the fields that it would
-    change.
+    If ``duplicate`` is true, the proposal had already been applied earlier, and the hashes are from that time. After a
+    dry run, nothing was applied: ``state_pre_hash`` is the state that the proposal was evaluated on, and ``changes``
+    lists the fields that it would change.
     """
 
     project: str
@@ -77,11 +76,12 @@ class Accepted(msgspec.Struct, frozen=True):
 
 
 class Refused(msgspec.Struct, frozen=True):
-    """Reports that a proposal was not applied. ``state_hash`` is HEAD, if a state was read.
+    """Reports that a proposal was not applied. ``state_hash`` is the project's current state hash, if a state was read.
 
-    This attempt will not be applied later, with one exception: a proxy delivers a copy of the request later, HEAD has
-    not moved, and the refusal was about a time or a fact (HLC_SKEW, GUARD_REJECTED). The copy is then evaluated when it
-    arrives. ``code`` is one of swoosh.outcome.Code, or ``HTTP_<status>`` if a proxy responded.
+    The refused attempt will not be applied later, with one exception: a proxy delivers a delayed copy of the request,
+    the project's state has not changed, and the refusal was about a time or a fact (HLC_SKEW, GUARD_REJECTED). The copy
+    is then evaluated when it arrives. ``code`` is one of swoosh.outcome.Code, or ``HTTP_<status>`` if a proxy
+    responded.
     """
 
     code: str
@@ -95,16 +95,18 @@ class Refused(msgspec.Struct, frozen=True):
     help: str = ""
     idem_key: str = ""
     findings: tuple[dict[str, str], ...] = ()
-    """Lists the policy's findings in the request, each with its rule, severity, location and the hash of the value."""
+    """Lists the secrets that the scanner found in the request, each with its rule, severity, location and the hash
+    of its value.
+    """
     part_hash: str = ""
-    """With STALE_STATE, this is the hash of the part that the transition affects.
+    """Holds, if the code is STALE_STATE, the current hash of the part of the project that the transition affects.
 
-    The next proposal may use it as ``decided_on``.
+    The next proposal may use this hash as ``decided_on``.
     """
     opens_in_ms: int | None = None
-    """If the transition's window is closed, this says when it opens.
+    """Gives the milliseconds until the transition's time window opens, if the window is closed.
 
-    The time is exact for tides, and an estimate for beats.
+    The value is exact if windows follow the clock (tides), and an estimate if they follow BACKBEAT's beats.
     """
 
     def __str__(self) -> str:
@@ -113,7 +115,10 @@ class Refused(msgspec.Struct, frozen=True):
 
 
 class Unknown(msgspec.Struct, frozen=True):
-    """Time ran out, and an attempt may still be applied. Propose again with the same ``idem_key``."""
+    """Reports that the outcome of a proposal is unknown: time ran out, and an attempt may still be applied.
+
+    Propose again with the same ``idem_key``.
+    """
 
     idem_key: str
     reason: str
@@ -138,8 +143,9 @@ class HealthResponse(msgspec.Struct, frozen=True):
 
 
 class WalPage(msgspec.Struct, frozen=True):
-    """Holds one page of ``GET /wal``. ``next`` is the sequence number after it, or None if there are no more
-    records.
+    """Holds one page of the response to ``GET /wal``.
+
+    ``next`` is the sequence number at which the next page begins, or None if there are no more records.
     """
 
     records: list[dict[str, Any]]
@@ -163,9 +169,10 @@ class State(msgspec.Struct, frozen=True):
     region_hashes: dict[str, str] = {}
 
     def hash_of(self, region: str, collection: str = "", *names: str) -> str:
-        """Return the hash of a region, or of entries such as tasks, for use as ``decided_on``.
+        """Return the hash of ``region``, or of the entries ``names`` in its ``collection``, such as certain tasks.
 
-        A proposal that affects only them then stays valid until they change.
+        A proposal that affects only that part can pass the hash as ``decided_on``, and then stays valid until the part
+        changes.
 
         Raises:
             Invalid: the region was not read, or the project has never used it, so it has no hash.
@@ -188,10 +195,10 @@ class ResponseWithHlc(msgspec.Struct, frozen=True):
 
 
 class Opening(msgspec.Struct, frozen=True):
-    """Says whether the window of one time class is open in a project.
+    """Says whether the time window of one class, such as ``plan`` or ``work``, is open in a project.
 
-    ``window_id`` is the window that a proposal must name, or None if the caller chooses. ``opens_in_ms`` is the time
-    until it opens, or None if that is unknown.
+    ``window_id`` is the window that a proposal must name, or None if the caller chooses the window. ``opens_in_ms`` is
+    the time until the window opens, or None if that is unknown.
     """
 
     open: bool
@@ -220,7 +227,9 @@ def build_result_path(key: str, project: str) -> str:
 
 
 def parse_outcome(reply: HttpReply, name: str, kind: type[T]) -> T | Refused:
-    """Parse the response to a proposal or a fact. ``name`` is its key, and ``kind`` is the type of a successful result.
+    """Parse the response to a proposal or a fact, as ``kind`` if it succeeded, and otherwise as a refusal.
+
+    ``name`` is the proposal's idempotency key or the fact's name.
 
     Raises:
         ClientError: a successful response does not have the format that a node sends.

@@ -20,13 +20,17 @@ from swoosh.outcome import Code
 from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectUsage, TaskRules
 
 READS_BEFORE_BOARD_ROUTE_RETRY = 50
-"""If a node lacks ``GET /board``, this many reads use ``GET /state`` instead. By then the node may have been
-upgraded.
+"""Sets how many reads of the board use ``GET /state`` after a node has turned out to lack ``GET /board``.
+
+The client then tries ``GET /board`` again, because the node may have been upgraded.
 """
 
 
 class BoardVersion(NamedTuple):
-    """The board at one version. Nobody may change ``tasks``. The version does not cover the ``council``."""
+    """Holds one version of a project's board.
+
+    Callers must not modify ``tasks``. The hash ``version`` does not cover ``council``.
+    """
 
     version: str
     rules: TaskRules
@@ -38,9 +42,10 @@ class BoardVersion(NamedTuple):
 
 
 class _BoardChanges(ResponseWithHlc, frozen=True):
-    """Holds the response to ``GET /board``.
+    """Holds the response to ``GET /board``, which has the changes since the version that the client knows.
 
-    A task that is None was deleted, and a queue or usage that is None is unchanged.
+    A value of None in ``tasks`` means that the task was deleted. A ``queue`` or ``usage`` of None means that it is
+    unchanged.
     """
 
     version: str
@@ -57,9 +62,11 @@ _EMPTY_BOARD = BoardVersion("", TaskRules(), IndexedTasks.from_tasks({}), MergeQ
 
 
 class BoardCache:
-    """Caches the latest known version of one project's board. ``Board`` objects with different keys may share it.
+    """Caches the latest known version of one project's board.
 
-    It makes one request at a time. All callers that arrive while a request is in flight share the next one.
+    ``Board`` objects with different signing keys may share one cache.
+
+    The cache makes one request at a time. All callers that arrive while a request is in flight share the next request.
     """
 
     def __init__(self) -> None:

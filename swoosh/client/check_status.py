@@ -8,23 +8,24 @@ from swoosh.state import BoardTask, PullState
 
 
 class MergedCheckStatus(StrEnum):
-    """Says whether and how a task was checked when it was merged."""
+    """Says whether and how the project's check command was run on a task's work before it was merged."""
 
     CHECKED = "checked"
     FLAKY = "flaky"
-    """The check failed, and then passed on the same tree."""
+    """The merge queue's check failed at first, and then passed on the same git tree."""
     UNCHECKED = "unchecked"
     """The project had no check command, or no check was recorded with the merge."""
     AT_FORGE = "merged at the forge"
-    """The forge merged the task's pull request, or another one that contains its change, so the forge's own checks
-    count.
+    """The task was merged at the forge, through its own pull request or another pull request that contains its change.
+
+    So the forge's checks apply, and not SWOOSH's.
     """
 
 
 def get_merged_check_status(task: BoardTask) -> MergedCheckStatus:
-    """Return the check status of a merged task.
+    """Return whether and how the project's check command was run on a merged task.
 
-    A pass without output does not count, because it is recorded when there is no check command.
+    A passed check without output is ignored, because such a result is recorded when the project has no check command.
     """
     pull = task.pull_request
     if pull and (pull.state == PullState.MERGED or pull.commit == task.commit) and not task.checks:

@@ -55,13 +55,13 @@ OnStale = Literal["refuse", "resubmit"]
 WATCH_IDLE_TIMEOUT_SECONDS = 60.0
 READY_POLL_SECONDS = 0.1
 RESYNC_EVENT_ID = "0.999999999999999"
-"""No project ever has this event id.
+"""Holds an event id that no project ever has.
 
-``watch`` after it begins immediately with a notice that events may be missing. A caller that reads the state then, and
-after each event, misses nothing.
+If it is passed to ``watch`` as ``after``, the stream begins at once with an event which says that events may be
+missing. A caller that reads the state after this first event, and after each later event, misses no change.
 """
 HEARTBEAT_COMMENT = "still here"
-"""A node sends this comment on an idle event stream."""
+"""Holds the comment that a node sends as a heartbeat on an idle event stream."""
 _WAL_PAGE_SIZE = 500
 
 _log = logging.getLogger(__name__)
@@ -71,9 +71,9 @@ _log = logging.getLogger(__name__)
 class Draft:
     """Holds a proposal before it gets a time stamp and a signature.
 
-    ``decided_on`` is the state hash on which the caller's decision is based; without it, the current state is used.
-    ``idem_key`` identifies the operation; without it, the client generates one. Pass your own to be able to propose
-    again after ``Unknown``.
+    ``decided_on`` is the state hash on which the caller's decision is based. If it is None, the current state is used.
+    ``idem_key`` is the idempotency key that identifies the operation. If it is None, the client generates a key. Pass
+    your own key to be able to propose again after the outcome ``Unknown``.
     """
 
     transition: str
@@ -86,9 +86,12 @@ class Draft:
 
 
 class Event(NamedTuple):
-    """Reports one accepted transition from ``watch``. ``id`` is ``index.seq``; pass it to ``watch`` to resume there.
+    """Reports one accepted transition that ``watch`` has seen.
 
-    If events may be missing, an event without ``id`` and ``transition`` comes first. Read the state again in that case.
+    ``id`` has the form ``index.seq``, and can be passed to ``watch`` to resume after this event.
+
+    If events may be missing, ``watch`` first yields an event whose ``id`` and ``transition`` are empty. The caller
+    should then read the state again.
     """
 
     id: str
@@ -120,15 +123,16 @@ class _SendResult(NamedTuple):
 
 
 class Client:
-    """A caller of one cluster, through one endpoint (a load balancer) or several (its nodes).
+    """Sends proposals and reads to one cluster, through one endpoint (a load balancer) or several (the cluster's
+    nodes).
 
     Args:
-        endpoints: base URLs, or a single one; the one that answered last is asked first.
-        key: signs the proposals. Reads need none.
-        token: a bearer token, for clusters whose reads need one.
-        cluster_id: the cluster that signatures are bound to; if None, read from the first node that answers, and again
-            after the cluster was restored from a backup.
-        ca_file: the certificate authorities to trust for https://, in place of the system's.
+        endpoints: is a base URL or a list of them. The endpoint that responded last is asked first.
+        key: signs the proposals. Reads need no key.
+        token: is a bearer token, for clusters whose reads need one.
+        cluster_id: is the cluster that signatures are bound to. If it is None, the client reads it from the first node
+            that responds, and again after the cluster was restored from a backup.
+        ca_file: has the certificate authorities to trust for https://, in place of the system's.
     """
 
     def __init__(
@@ -202,13 +206,15 @@ class Client:
         on_stale: OnStale = "refuse",
         dry_run: bool = False,
     ) -> Outcome:
-        """Propose one transition.
+        """Propose one transition, and return its outcome.
 
-        ``decided_on`` is the ``state_hash`` that the decision is based on, or the hash of the part that the transition
-        concerns, such as a task: then other steps of the project do not matter. Without it, the present state counts.
-        ``on_stale`` says what to do when that has changed: return the refusal, so that the caller can decide again, or
-        propose the same on the new state, in turn with all others that do. ``dry_run`` asks for the verdict and applies
-        nothing.
+        ``decided_on`` is the ``state_hash`` on which the caller's decision is based. It may also be the hash of the
+        part that the transition affects, such as a task, so that other changes to the project do not matter. If it is
+        None, the current state is used.
+
+        ``on_stale`` says what to do if that state has changed. With ``refuse``, the refusal is returned, so that the
+        caller can decide again. With ``resubmit``, the same transition is proposed on the new state, taking turns with
+        other callers that resubmit. With ``dry_run``, the proposal is evaluated, but not applied.
 
         Raises:
             Unavailable: no node could be asked for the cluster id; nothing was sent.
@@ -254,13 +260,15 @@ class Client:
                 return Unknown(key, str(outcome)) if may_be_applied else outcome
 
     async def batch(self, drafts: Sequence[Draft]) -> list[Outcome]:
-        """Propose many transitions under one signature, in order, as one log entry; one outcome each.
+        """Propose several transitions in order, under one signature and as one log entry.
 
-        A draft that follows another one of the same project is decided on the state that one produces (``@prev``). If a
-        draft is refused, the later ones of its project are refused as well.
+        Return one outcome for each draft.
+
+        A draft that follows another draft of the same project is decided on the state that the earlier draft produces
+        (``@prev``). If a draft is refused, the later drafts of its project are refused as well.
 
         Raises:
-            Unavailable: as for ``propose``.
+            Unavailable: no node could be asked for the cluster id; nothing was sent.
         """
         deadline = self._compute_deadline()
         keyed_drafts = [self._ensure_idempotency_key(draft) for draft in drafts]
@@ -282,13 +290,13 @@ class Client:
             ):
                 body = await self._build_signed_batch(keyed_drafts, deadline)
                 continue
-            if all(_mark_final_outcomes(keyed_drafts, outcomes, may_be_applied)):
+            if all(_compute_final_outcome_flags(keyed_drafts, outcomes, may_be_applied)):
                 return outcomes
             may_be_applied = may_be_applied or any(isinstance(outcome, Unknown) for outcome in outcomes)
             if not await retry.wait_before_retry(self._clock, pauses.next_delay_seconds(delivery.reply), deadline):
                 if not may_be_applied:
                     return outcomes
-                settled = _mark_final_outcomes(keyed_drafts, outcomes, may_be_applied)
+                settled = _compute_final_outcome_flags(keyed_drafts, outcomes, may_be_applied)
                 return [
                     each if final else _convert_refusal_to_unknown(each)
                     for each, final in zip(outcomes, settled, strict=True)
@@ -297,12 +305,15 @@ class Client:
     # --- messages -----------------------------------------------------------------------------------------------------
 
     async def message(self, message: Mapping[str, Any]) -> dict[str, Any]:
-        """Send one message of a council (HMMM): a vote, a proposal, or one that changes nothing. Returns what the node
-        did with it. Repeating a message is harmless, so this retries until a node gives a final answer.
+        """Send one council message in the HMMM protocol, and return the node's report of what it did with the message.
+
+        The message is a vote, a proposal, or a message that changes no state. Repeating a message is harmless, so this
+        method retries until a node gives a final response.
 
         Raises:
-            Unavailable: no node gave a final answer in time, or it was refused after an attempt that may have worked.
-            Rejected: it was refused.
+            Unavailable: no node gave a final response in time, or the message was refused after an attempt that may
+                have worked.
+            Rejected: the message was refused.
         """
         delivery = await self._send_with_retries("/hmmm/messages", canonical.encode(message), self._compute_deadline())
         if delivery.reply is None:
@@ -321,10 +332,12 @@ class Client:
     async def fact(
         self, kind: str, subject: str, body: Mapping[str, Any], *, valid_ms: int = 600_000
     ) -> FactAccepted | Refused | Unknown:
-        """Report an observation made just now; it is valid for ``valid_ms`` milliseconds.
+        """Sign and report a fact, which is an observation about ``subject`` made just now.
+
+        The fact is valid for ``valid_ms`` milliseconds.
 
         Raises:
-            Unavailable: as for ``propose``.
+            Unavailable: no node could be asked for the cluster id; nothing was sent.
         """
         deadline, name, may_be_applied, was_corrected = self._compute_deadline(), f"{kind}/{subject}", False, False
         while True:
@@ -349,8 +362,10 @@ class Client:
     async def announce(
         self, name: str, *, capabilities: Sequence[str] = (), endpoint: str = "", valid_ms: int = 60_000
     ) -> None:
-        """Report that this agent is present, for as long as this runs. Renews the signer's own ``agent`` fact after a
-        third of its lifetime, so that one lost answer does no harm. The signer needs the role ``provider:agent``.
+        """Keep reporting that this agent is present, until the call is cancelled.
+
+        The signer's own ``agent`` fact is renewed after a third of ``valid_ms``, so that one lost response does no
+        harm. The signer needs the role ``provider:agent``.
 
         Raises:
             Rejected: the signer may not report this fact.
@@ -368,14 +383,15 @@ class Client:
     # --- orders to one node -------------------------------------------------------------------------------------------
 
     async def order(self, name: str, node: str, endpoint: str, *, to: str | None = None) -> dict[str, Any]:
-        """Give one node an admin's order: ``transfer-leadership`` (to the member ``to``, or to the best one) or
-        ``snapshot``.
+        """Send the admin's order ``name`` to one node, and return the node's response.
 
-        Sent once, to that node's own ``endpoint``: an order concerns a node and leaves nothing in the log.
+        The order is ``snapshot`` or ``transfer-leadership``. Leadership goes to the member ``to``, or to the most
+        suitable member if ``to`` is None. The order is sent only once, to the node's own ``endpoint``, because it
+        concerns that node alone and leaves nothing in the log.
 
         Raises:
-            Unavailable: the node may or may not have received it; look at the cluster before you repeat it.
-            Rejected: it was refused.
+            Unavailable: the node may or may not have received the order; look at the cluster before you repeat it.
+            Rejected: the order was refused.
         """
         was_corrected = False
         while True:
@@ -438,9 +454,10 @@ class Client:
         return await self._fetch_state(query, self._compute_deadline())
 
     async def windows(self, project: str = DEFAULT_PROJECT) -> Windows:
-        """Read which time classes are open in a project now, by the clock of the responding node.
+        """Read which time windows (plan, work, review and reverb) are open in a project now, by the clock of the
+        responding node.
 
-        The leader's clock is the one that decides.
+        Proposals are judged by the leader's clock, which may differ.
 
         Raises:
             Unavailable: no node responded in time.
@@ -452,11 +469,11 @@ class Client:
         )
 
     async def ready(self, project: str = DEFAULT_PROJECT) -> State:
-        """Wait until a new project has its license and takes steps. Returns its state.
+        """Wait until a new project has its license and accepts transitions. Return the project's state.
 
         Raises:
             Rejected: there is no such project.
-            Unavailable: it is not ready in time, or no node answered.
+            Unavailable: the project is not ready in time, or no node responded.
         """
         deadline = self._compute_deadline()
         while True:
@@ -498,11 +515,11 @@ class Client:
         )
 
     async def recorded(self, idem_key: str, project: str = DEFAULT_PROJECT) -> Accepted | None:
-        """Return the result recorded under an idempotency key, or None if nothing has been applied yet.
+        """Return the outcome of the accepted proposal with the idempotency key ``idem_key``, or None if no such
+        proposal has been applied so far. A proposal that is still in flight may be applied later.
 
-        That may still change.
-
-        In a project with a retention period, the result is also None for a key that is older than the period.
+        In a project with a retention period, the result is also None if the proposal is older than the retention
+        period.
 
         Raises:
             Unavailable, Rejected: as for ``get``.
@@ -535,13 +552,13 @@ class Client:
             following = page.next
 
     async def watch(self, project: str = DEFAULT_PROJECT, *, after: str = "") -> AsyncIterator[Event]:
-        """Yield accepted transitions as they happen, without end.
+        """Yield a project's accepted transitions as they happen, endlessly.
 
         ``after`` is the id of the last event that the caller has seen.
 
-        Use events as a hint to read the state, not as proof of it. ``watch`` reconnects to any node that responds, and
-        resumes after the last event. It waits for a project that does not exist yet, and logs a warning. In place of
-        records that were removed, it yields one event without a transition.
+        Treat an event as a hint to read the state, and not as proof of the state. This method reconnects to any node
+        that responds, and resumes after the last event. If the project does not exist yet, it logs a warning and waits.
+        In place of records that were removed, it yields one event without a transition.
 
         Raises:
             Rejected: the request was refused.
@@ -580,9 +597,12 @@ class Client:
     async def _send_with_retries(
         self, path: str, body: bytes | None, deadline: float, *, prefer: str = "", endpoint: str | None = None
     ) -> _SendResult:
-        """Send one request until a node gives a final answer or the deadline passes. Without a body, it is a read."""
+        """Send a request repeatedly until a node gives a final response or ``deadline`` passes.
+
+        The request is a GET if ``body`` is None, and otherwise a POST.
+        """
         pauses = RetryBackoff(self._policy, 1 if endpoint else len(self._endpoints), self._entropy)
-        last_reply, may_be_applied, failures = None, False, retry.Failures()
+        last_reply, may_be_applied, failures = None, False, retry.EndpointFailures()
         while True:
             reply: HttpReply | None = None
             asked = endpoint or self._endpoints[0]
@@ -600,7 +620,7 @@ class Client:
             if endpoint is None:
                 self._rotate_endpoints()
             if not await retry.wait_before_retry(self._clock, pauses.next_delay_seconds(reply), deadline):
-                return _SendResult(None, may_be_applied, failures.most_telling, last_reply)
+                return _SendResult(None, may_be_applied, failures.most_informative_message, last_reply)
 
     async def _send_once(
         self, path: str, body: bytes | None, deadline: float, *, prefer: str = "", endpoint: str | None = None
@@ -671,9 +691,10 @@ class Client:
         return proposal
 
     def _ensure_idempotency_key(self, draft: Draft) -> Draft:
-        """Give the draft an idempotency key if it has none.
+        """Return the draft with a newly generated idempotency key if its key is None.
 
-        An empty key is refused: replacing it would make the caller's retry apply twice.
+        Raise ``Invalid`` for an empty key. Replacing an empty key with a new key would cause the caller's retry to be
+        applied twice.
         """
         if draft.idem_key == "":
             raise Invalid("idem_key is empty: give 1 to 200 characters, or None for a new key")
@@ -690,8 +711,10 @@ class Client:
         return f"{project}:{window}:{transition}:{self._entropy.uuid()}"
 
     async def _resolve_state_hashes(self, drafts: Sequence[Draft], deadline: float) -> list[str]:
-        """Return the state hash for each draft: the one it names, or ``@prev`` after another draft of its project,
-        or else the current HEAD.
+        """Return, for each draft of a batch, the state hash on which it is decided.
+
+        That is the draft's own ``decided_on`` if it has one, or ``@prev`` if an earlier draft has the same project, or
+        else the project's current state hash.
         """
         heads: list[str] = []
         for position, draft in enumerate(drafts):
@@ -703,9 +726,10 @@ class Client:
         return heads
 
     def _guess_state_hash(self, project: str, transition: str) -> str:
-        """Guess the current state hash without a request.
+        """Guess the project's current state hash, in order to save a request before proposing ``transition``.
 
-        Many transitions need none, and the refusal of any other reports the right one.
+        A wrong guess does no harm. Many transitions need no state hash, and for the others the refusal reports the
+        right hash.
         """
         return self._left[1] if transition in self._on_state and self._left[0] == project else GENESIS_STATE_HASH
 
@@ -739,9 +763,11 @@ class Client:
     async def _correct_clock_or_cluster_id(
         self, outcome: Outcome, reply: HttpReply, deadline: float, *, again: bool
     ) -> bool:
-        """Correct the client's clock offset or cluster id if the refusal shows that it is wrong.
+        """Correct the client's clock offset or cluster id if the refusal ``outcome`` shows that either is wrong.
 
-        Return whether a correction was made. ``again`` means that this call has already had one.
+        Return whether a correction was made.
+
+        ``again`` is true if a correction was already made during the same call.
         """
         if not isinstance(outcome, Refused):
             return False
@@ -750,9 +776,12 @@ class Client:
         ) or await self._refresh_restored_cluster_id(outcome, deadline)
 
     async def _refresh_restored_cluster_id(self, refused: Refused, deadline: float) -> bool:
-        """Return whether a signature was refused because the nodes now serve a new cluster, restored from the one
-        that this client knew. If so, sign for the new cluster from now on, unless the caller has set the cluster
-        id.
+        """Read the cluster id again after a signature was refused, and return whether the id has changed.
+
+        That happens when the cluster was restored from a backup.
+
+        The client signs for the new cluster id from then on. If the caller has set the cluster id explicitly, nothing
+        is read and the result is False.
         """
         if not self._follows or refused.code != Code.BAD_SIGNATURE:
             return False
@@ -776,19 +805,22 @@ class Client:
 
 
 def _may_resend(outcome: Refused, on_stale: OnStale) -> bool:
-    """Return whether the refusal was only about an old time stamp, or about an old HEAD while the caller accepts a
-    new one.
+    """Return whether a refused proposal may be signed anew and sent again.
+
+    It may if only its time stamp was too old, or if its state hash was outdated and ``on_stale`` is ``resubmit``.
     """
     if outcome.code == Code.STALE_STATE:
         return on_stale == "resubmit"
     return outcome.code in (Code.HLC_REGRESSION, Code.HLC_TIE)
 
 
-def _mark_final_outcomes(drafts: Sequence[Draft], outcomes: Sequence[Outcome], doubt: bool) -> list[bool]:
-    """Return, for each outcome of a batch, whether it is final.
+def _compute_final_outcome_flags(drafts: Sequence[Draft], outcomes: Sequence[Outcome], doubt: bool) -> list[bool]:
+    """Return, for each outcome of a batch, whether the outcome is final, so that a retry cannot change it.
 
-    A draft that follows another of its project (``@prev``) is refused together with it, so its refusal is final only if
-    that one's is.
+    ``doubt`` is true if an earlier attempt may still be applied.
+
+    A draft that builds on an earlier draft of its project (``@prev``) is refused together with the earlier draft. So
+    its refusal is final only if the earlier draft's outcome is final.
     """
     before: dict[str, bool] = {}
     settled = []

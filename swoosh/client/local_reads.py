@@ -20,13 +20,13 @@ _RESPONSE_PARSE_ERRORS = (http.client.HTTPException, asyncio.IncompleteReadError
 
 
 def is_plain_loopback_url(url: str) -> bool:
-    """Return whether the URL is plain HTTP to a loopback address, so that it can be read without aiohttp."""
+    """Return whether ``url`` uses plain HTTP to a loopback address, so that it can be read without aiohttp."""
     place = urlsplit(url)
     return place.scheme == "http" and place.hostname in _LOOPBACK_HOSTS and "@" not in place.netloc
 
 
 class LoopbackTransport(HttpTransport):
-    """Sends a plain GET to a loopback address directly, on a connection of its own.
+    """Sends plain HTTP GET requests to a loopback address over a raw connection, which avoids loading aiohttp.
 
     All other requests go through ``HttpTransport``.
     """

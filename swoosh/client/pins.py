@@ -19,7 +19,7 @@ _PINNED_URL_PATTERN = re.compile(r"https://(sha256-[\w-]{43})@", re.ASCII)
 
 
 class PinMismatchError(ssl.SSLCertVerificationError):
-    """The server does not have the pinned key."""
+    """Reports that a server's public key differs from the key that its address pins."""
 
     def __init__(self) -> None:
         self.verify_message = "the server has another key than the one that its address pins"
@@ -27,7 +27,7 @@ class PinMismatchError(ssl.SSLCertVerificationError):
 
 
 def compute_key_pin(public_key: bytes) -> str:
-    """Compute the pin of a DER-encoded public key."""
+    """Compute the pin of a DER-encoded public key, which is ``sha256-`` followed by the key's hash in base64url."""
     from cryptography.hazmat.primitives import hashes
 
     digest = hashes.Hash(hashes.SHA256())
@@ -36,7 +36,7 @@ def compute_key_pin(public_key: bytes) -> str:
 
 
 def extract_pin(url: str) -> str | None:
-    """Return the pin in an endpoint or in a URL below it, or None if there is none."""
+    """Return the key pin in a URL of the form ``https://sha256-PIN@host``, or None if the URL has no pin."""
     found = _PINNED_URL_PATTERN.match(url)
     return found[1] if found else None
 
@@ -48,7 +48,9 @@ def strip_pin(url: str) -> str:
 
 
 def add_pin(url: str, pin: str) -> str:
-    """Return a URL for the same host and port that uses TLS with this pin."""
+    """Return ``url`` in the form ``https://PIN@host:port``, so that a client uses TLS and accepts only the server
+    key with the hash ``pin``.
+    """
     return f"https://{pin}@{strip_pin(url).partition('://')[2]}"
 
 

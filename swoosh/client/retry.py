@@ -19,12 +19,18 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.outcome import Code
 
 ATTEMPT_SECONDS_MIN = 1.5
-"""Sets the shortest time for an attempt. `Prefer: wait` counts whole seconds, and the response needs time to arrive."""
+"""Sets the least remaining time with which the client begins another attempt.
+
+The header `Prefer: wait` counts whole seconds, and the response needs time to arrive.
+"""
 RETRY_AFTER_SECONDS_MAX = 3_600.0
 _FINAL_SERVER_ERROR_CODES = (Code.INTERNAL, Code.NOT_IMPLEMENTED)
-"""A 5xx response with one of these codes will not change on a retry."""
+"""Lists the error codes for which a 5xx response is final, because a retry would get the same response."""
 _CLUSTER_WIDE_ERROR_CODES = frozenset({Code.OVERLOADED, Code.RATE_LIMITED, Code.NO_QUORUM, Code.CLOCK})
-"""These conditions affect all nodes, so trying another node immediately would only add to the load."""
+"""Lists the error codes of conditions that affect all nodes.
+
+After one of these, trying another node immediately would only add to the load.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +40,10 @@ class Policy:
     budget: float = 30.0
     """Limits the time for one call, including all its attempts."""
     attempt: float = 5.0
-    """Limits the time for one attempt. It is longer than a follower holds a request during an election."""
+    """Limits the time for one attempt, in seconds.
+
+    The default is longer than the time for which a follower holds a request during an election.
+    """
     pause_min: float = 0.05
     pause_max: float = 1.0
 
@@ -43,7 +52,7 @@ class AttemptStatus(Enum):
     """Says whether one attempt got a final response, was certainly not applied, or may have been applied."""
 
     FINAL = auto()
-    """The answer is final."""
+    """The response is final, so the request need not be repeated."""
     NOT_ADMITTED = auto()
     """This attempt was certainly not applied; try again."""
     IN_DOUBT = auto()
@@ -82,19 +91,19 @@ def parse_error_body(reply: HttpReply) -> dict[str, Any]:
 
 
 def summarize_error_reply(reply: HttpReply) -> str:
-    """Describe a response that was not final in one line."""
+    """Return the error message or code of an HTTP error response, or else its status, as one line of text."""
     found = parse_error_body(reply)
     return str(found.get("error") or found.get("code") or f"HTTP {reply.status}")
 
 
-class Failures:
-    """The latest failure at each endpoint during one call."""
+class EndpointFailures:
+    """Records the latest failure at each endpoint during one call of the client."""
 
     def __init__(self) -> None:
         self._latest: dict[str, tuple[int, str]] = {}
 
     def add(self, endpoint: str, message: str, classify_reply: AttemptStatus, reply: HttpReply | None) -> None:
-        """Record how an attempt has failed. ``reply`` is None if there was none."""
+        """Record ``message`` as the latest failure at ``endpoint``. ``reply`` is None if no response arrived."""
         if reply is None:
             rank = 1 if classify_reply is AttemptStatus.IN_DOUBT else 0
         else:
@@ -103,18 +112,22 @@ class Failures:
         self._latest[endpoint] = (rank, message)
 
     @property
-    def most_telling(self) -> str:
-        """The message to report. A node's refusal says more than a node that is not ready, or a missing connection."""
+    def most_informative_message(self) -> str:
+        """Return the failure message that is most useful to report.
+
+        A node's refusal is preferred to a response that a node is not ready, and both are preferred to a connection
+        failure.
+        """
         return max(reversed(self._latest.values()), key=lambda failure: failure[0])[1]
 
 
 class RetryBackoff:
     """Computes the delays between the attempts of one call.
 
-    The next endpoint is tried immediately if it has not been tried since the last delay and its node may not have the
-    same problem. Delays double, vary randomly by half so that callers do not all retry at the same time, and are at
-    least as long as the server asked for. A node that knows no leader asks for one second, but another node may know
-    the leader sooner.
+    The next endpoint is tried without a delay if it has not been tried since the last delay, unless the error affects
+    all nodes. Delays double each time, and vary randomly by half so that callers do not all retry at once. They are at
+    least as long as the server's Retry-After. The exception is an error of a single node, such as knowing no leader,
+    because another node may know the leader sooner.
     """
 
     def __init__(self, policy: Policy, endpoints: int, entropy: ClientEntropy) -> None:
@@ -136,9 +149,11 @@ class RetryBackoff:
 
 
 async def wait_before_retry(clock: ClientClock, seconds: float, deadline: float) -> bool:
-    """Sleep and return True if that leaves time for another attempt, and otherwise return False at once.
+    """Sleep for ``seconds`` and return True, if that leaves enough time before ``deadline`` for another attempt.
 
-    An attempt that is cut short would have an unknown outcome.
+    Otherwise return False at once.
+
+    An attempt without enough time is not made, because an attempt that is cut short has an unknown outcome.
     """
     if clock.monotonic() + seconds + ATTEMPT_SECONDS_MIN > deadline:
         return False
@@ -147,17 +162,20 @@ async def wait_before_retry(clock: ClientClock, seconds: float, deadline: float)
 
 
 def format_prefer_wait(seconds: float) -> str:
-    """Format the ``Prefer`` header (RFC 7240) for an attempt with this timeout.
+    """Format the value of the ``Prefer`` header (RFC 7240) for an attempt that times out after ``seconds``.
 
-    It makes the node respond a little before the timeout, because its "unknown" is more informative than no response.
+    The header makes the node respond a little before the timeout, because a response that the outcome is unknown is
+    more informative than no response.
     """
     return f"wait={max(1, int(seconds) - 1)}"
 
 
 def parse_retry_after(reply: HttpReply | None) -> float:
-    """Return the seconds in the Retry-After header (RFC 9110 §10.2.3), at most one hour.
+    """Return the delay in seconds that the response's Retry-After header (RFC 9110 §10.2.3) asks for, at most one hour,
+    or 0 if there is none.
 
-    Some gateways send a fraction. A date is compared with the sender's Date header.
+    Fractions are accepted, because some gateways send them. If the header is a date, the delay is measured from the
+    response's Date header.
     """
     text = reply.headers.get("retry-after", "").strip() if reply is not None else ""
     if reply is None or text.replace(".", "", 1).isdecimal() or not text:

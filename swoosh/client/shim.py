@@ -45,25 +45,27 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.outcome import CONCLUSIVE_REFUSAL_CODES, Code
 
 WINDOW_CACHE_SECONDS = 1.0
-"""The shim uses a window for this long before it reads it again.
+"""Sets how long the shim caches the id of the current time window.
 
-If the window has ended meanwhile, the cluster refuses it.
+If the window ends meanwhile, the cluster refuses a request that names it.
 """
 WINDOW_REQUEST_TIMEOUT_SECONDS = 1.0
 _IDEMPOTENT_PATHS = frozenset({"/hmmm/messages"})
-"""Requests to these paths may be repeated without an idempotency key."""
+"""Lists the URL paths to which a request may be repeated without an idempotency key."""
 _STALE_HLC_CODES = frozenset({Code.HLC_REGRESSION, Code.HLC_TIE})
 _WINDOW_GUARD_NAME = "window_open"
 _REPLAYABLE_BODY_TYPES = (bytes, aiohttp.BytesPayload, aiohttp.BytesIOPayload)
-"""Bodies of these types are complete in memory.
+"""Lists the types of request bodies that the shim can send more than once, because they are complete in memory.
 
 A stream can be sent only once, and its content is not known in advance.
 """
 
 
 class OutcomeUnknown(aiohttp.ClientError):
-    """Time ran out, and an attempt may have been applied or may still be. It is safe to repeat the same request, with
-    ``idem_key`` if that is not empty."""
+    """Reports that time ran out while an attempt may have been applied, or may still be applied.
+
+    It is safe to repeat the same request, with ``idem_key`` if that is not empty.
+    """
 
     def __init__(self, idem_key: str, last: str) -> None:
         super().__init__(f"no answer that settles every attempt{f' of {idem_key}' if idem_key else ''}; last: {last}")
@@ -71,8 +73,9 @@ class OutcomeUnknown(aiohttp.ClientError):
 
 
 class ShimResponse(Protocol):
-    """Describes the parts of an HTTP response that the shim needs. The shim does not read the body of a successful
-    one.
+    """Describes the parts of an HTTP response that the shim needs.
+
+    The shim does not read the body of a successful response.
     """
 
     @property
@@ -90,9 +93,9 @@ WindowFetcher = Callable[[], Awaitable[str]]
 
 
 class _AttemptResult(NamedTuple, Generic[A]):
-    """Holds the response or the error of one attempt.
+    """Holds the response or the error of one attempt to send a request.
 
-    Unless the response is a success, it has been read into ``reply``.
+    For an error response, ``reply`` holds its status, headers and body.
     """
 
     fate: AttemptStatus
@@ -112,14 +115,16 @@ class _AttemptResult(NamedTuple, Generic[A]):
 
 
 class Shim:
-    """Adds missing values to requests and repeats them. Belongs to one event loop.
+    """Adds a missing idempotency key, HLC and window to a caller's requests, and retries the requests.
+
+    An instance belongs to one event loop.
 
     Args:
-        endpoints: base URLs of the cluster. Requests to other addresses pass as they are.
-        policy: how long it waits; ``budget`` is for one call, all attempts together.
-        keys_for_whoosh: whether each request on WHOOSH's routes gets a new key. If not, nodes make a key from the
-        content of the request, so that they also recognise a repeat by the caller itself.
-        endpoints_behind: how many addresses ``send`` rotates through.
+        endpoints: are the base URLs of the cluster. Requests to other addresses pass unchanged.
+        policy: sets the timeouts. Its ``budget`` covers all attempts of one call together.
+        keys_for_whoosh: says whether each request on WHOOSH's routes gets a new idempotency key. If not, nodes derive a
+            key from the content of the request, so that they also recognise a repeat by the caller itself.
+        endpoints_behind: is the number of addresses that ``send`` rotates through.
     """
 
     def __init__(
@@ -180,13 +185,15 @@ class Shim:
     async def carry(
         self, call: OriginalRequest, send: Callable[[AmendedRequest, float], Awaitable[A]], ask_window: WindowFetcher
     ) -> A:
-        """Send a POST until a node gives a final answer or time runs out. Returns the answer that counts.
+        """Send the POST request ``call``, with its missing fields added, until a node gives a final response or time
+        runs out. Return the last response.
 
         ``send`` makes one attempt, which ends after the given number of seconds.
 
         Raises:
-            OutcomeUnknown: see there.
-            RequestNotSent, ResponseLost: the error of the last attempt, if no attempt is left in doubt.
+            OutcomeUnknown: time ran out, and an earlier attempt may have been applied.
+            RequestNotSent, ResponseLost: the last attempt failed with this error, and no earlier attempt has an unknown
+                outcome.
         """
         place, deadline = locate_added_fields(call.path), self._clock.monotonic() + self._policy.budget
         pauses = RetryBackoff(self._policy, self._endpoints_behind, self._entropy)
@@ -253,9 +260,12 @@ class Shim:
     async def _correct_added_fields(
         self, reply: HttpReply, amended: AmendedRequest, place: Place, dropped: set[str], ask_window: WindowFetcher
     ) -> bool:
-        """Return whether the refusal is about a value that the shim added and the next attempt would send another.
+        """Prepare a retry if the refusal ``reply`` is about an HLC or window that the shim added.
 
-        The shim may also drop a header, and the node then uses its own value.
+        Return whether the next attempt will differ, so that it is worth making.
+
+        The shim renews the value, or adds the field's name to ``dropped``. The field is then not sent, and the node
+        uses its own value.
         """
         problem = retry.parse_error_body(reply)
         code, own = problem.get("code"), amended.own
@@ -286,9 +296,9 @@ class Shim:
         return f"shim:{self._entropy.uuid()}" if self._keys_for_whoosh or place is Place.BODY else ""
 
     async def _get_current_window(self, ask_window: WindowFetcher) -> str:
-        """Return the current window as last read, or an empty string if it is unknown.
+        """Return the id of the cluster's current time window, or an empty string if it is unknown.
 
-        Concurrent callers share one request.
+        The id is cached briefly, and concurrent callers share one request for it.
         """
         if self._asking is None and self._clock.monotonic() >= self._window_until:
             self._asking = asyncio.create_task(self._refresh_window(ask_window))
@@ -313,8 +323,9 @@ def _is_under_base_url(url: str, base: str) -> bool:
 
 
 async def _settles_earlier_attempts(path: str, heard: _AttemptResult[A]) -> bool:
-    """Return whether this response also determines the outcome of earlier attempts. For a batch, every item must do
-    so.
+    """Return whether the response ``heard`` also determines the outcome of all earlier attempts of the same request.
+
+    For a batch, that must hold for every item.
     """
     if heard.reply is not None or heard.answer is None:
         return heard.error_code in CONCLUSIVE_REFUSAL_CODES
@@ -326,9 +337,10 @@ async def _settles_earlier_attempts(path: str, heard: _AttemptResult[A]) -> bool
 
 
 def _return_last_response_or_raise(heard: _AttemptResult[A], doubt: bool, amended: AmendedRequest) -> A:
-    """Return the last response, or raise the last error.
+    """Return the response of the last attempt, ``heard``, or raise that attempt's error.
 
-    Raise ``OutcomeUnknown`` if it says "not applied" although an earlier attempt may have been applied.
+    Raise ``OutcomeUnknown`` instead if the last attempt was certainly not applied, but ``doubt`` says that an earlier
+    attempt may have been applied.
     """
     if doubt and heard.fate is not AttemptStatus.IN_DOUBT:
         raise OutcomeUnknown(amended.own.get("idem_key", ""), heard.error_summary)
@@ -346,9 +358,9 @@ def build_prefer_header(headers: Mapping[str, str], seconds: float) -> dict[str,
 
 
 async def fetch_current_window(session: aiohttp.ClientSession, base: str, headers: Mapping[str, str]) -> str:
-    """Ask a node for the current window, with the credentials of the current request.
+    """Ask the node at ``base`` for the id of the current time window, using the Authorization header in ``headers``.
 
-    Return an empty string after a timeout, or if there is no window.
+    Return an empty string if the request fails or there is no window.
     """
     credentials = {name: text for name, text in headers.items() if name.lower() == "authorization"}
     limits = aiohttp.ClientTimeout(total=WINDOW_REQUEST_TIMEOUT_SECONDS)

@@ -86,7 +86,7 @@ class Key:
         return {**fact, "signature": self._sign_bytes(signing.build_fact_preimage(fact, cluster_id))}
 
     def sign_order(self, order: Mapping[str, Any], cluster_id: str) -> dict[str, Any]:
-        """Return a copy of an admin's order to one node with its signature added."""
+        """Return a copy of ``order``, an admin's order to one node, with the signature added."""
         return {**order, "signature": self._sign_bytes(signing.build_order_preimage(order, cluster_id))}
 
     def sign_batch(self, proposals: list[dict[str, Any]], cluster_id: str) -> dict[str, Any]:
@@ -97,7 +97,9 @@ class Key:
     def sign_vote(
         self, cluster_id: str, project: str, election: int, member_set_hash: str, vote: str = "approve"
     ) -> str:
-        """Sign an elector's vote on exactly this set of members in this election."""
+        """Sign an elector's vote in a council's ``election``, on exactly the set of members with the hash
+        ``member_set_hash``. Return the signature.
+        """
         return self._sign_bytes(signing.vote_preimage(cluster_id, project, election, member_set_hash, vote))
 
     def sign_statement(self, statement: bytes) -> str:

@@ -1,9 +1,8 @@
-"""Generates the SDK's time stamps.
+"""Generates the SDK's time stamps, which are hybrid logical clock (HLC) values.
 
-Each is an HLC that is later than the previous one and than any in the cluster's responses.
-
-If the local clock is ahead of the cluster's, its stamps are refused. The refusal then gives the right time, because
-each HTTP response has a ``Date`` header. That is up to a second old, which does no harm.
+Each stamp is later than the previous stamp, and later than every HLC in the cluster's responses. If the local clock is
+ahead of the cluster's clock, the cluster refuses the stamps. The refusal then gives the right time, because each HTTP
+response has a ``Date`` header. The time in that header is up to a second old, which does no harm.
 """
 
 from __future__ import annotations
@@ -38,17 +37,22 @@ class HlcGenerator:
         return self._last
 
     def observe_hlc(self, text: str) -> None:
-        """Make all later stamps follow this HLC from a response. Ignore text that is not an HLC."""
+        """Make all later time stamps greater than the HLC ``text``, which comes from a response of the cluster.
+
+        Ignore text that is not an HLC.
+        """
         try:
             self._heard = max(self._heard, HLC.parse(text))
         except Malformed:
             return
 
     def correct_clock_offset(self, code: object, reply: HttpReply, *, again: bool) -> bool:
-        """Adopt the server's clock if the refusal was about a time, and return whether a correction was made.
+        """Adopt the server's time from the Date header of ``reply`` if the refusal ``code`` is about a time.
 
-        ``again`` means that this call has already been corrected. Since that did not help, the local clock is used
-        again.
+        Return whether a correction was made.
+
+        ``again`` is true if the clock was already corrected during the same call. Since that correction did not help,
+        the generator then returns to the local clock.
         """
         if code not in _CLOCK_REFUSAL_CODES:
             return False

@@ -23,13 +23,13 @@ from weakref import WeakSet
 
 from swoosh.client.answers import ClientError
 from swoosh.client.client import Client
-from swoosh.client.transport import left_to_parent
+from swoosh.client.transport import objects_inherited_from_parent
 
 P = ParamSpec("P")
 T = TypeVar("T")
 _END_OF_ITERATION: Any = object()
 THREAD_CHECK_INTERVAL_SECONDS = 1.0
-"""A waiting call checks this often whether the event loop's thread is still alive."""
+"""Sets how often a blocking call checks whether the event loop's thread is still alive."""
 
 
 def _make_blocking_method(
@@ -80,7 +80,7 @@ class SyncClient:
 
     def _restart_after_fork(self) -> None:
         """Start a new event loop and thread in a forked process, because a fork copies no threads."""
-        left_to_parent.append(self._loop)
+        objects_inherited_from_parent.append(self._loop)
         self._start_loop_thread()
 
     def __enter__(self) -> Self:
@@ -108,7 +108,9 @@ class SyncClient:
         await self.client.close()
 
     def wait(self, work: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine of ``client`` and return its result. An interruption cancels it."""
+        """Run ``work``, a coroutine of the async client, on the client's event loop, and block until it returns its
+        result. An interruption such as Ctrl-C cancels the coroutine.
+        """
         if self._loop.is_closed():
             work.close()
             raise ClientError("the client is closed; make a new one")

@@ -20,11 +20,13 @@ from swoosh.state import BoardTask
 
 CHANGE_HISTORY_LENGTH = 64
 STATE_DISPLAY_ORDER = ("STUCK", "DONE", "CLAIMED", "ACCEPTED", "OPEN", "MERGED", "DROPPED")
-"""States are shown in this order, beginning with those that need a person's attention."""
+"""Lists the task states in the order in which they are shown, beginning with the states that need a person's
+attention.
+"""
 
 
 class TaskGroup(Enum):
-    """Names the lists that an index has in addition to one list for each state."""
+    """Names the groups of tasks that a ``TaskIndex`` lists in addition to the tasks of each state."""
 
     UNFINISHED = auto()
     ACTIVE = auto()
@@ -32,17 +34,22 @@ class TaskGroup(Enum):
     READY = auto()
     """The task is open and waits for no other task."""
     WAITING = auto()
-    """The task is ready, and has a ``wait`` from its last attempt."""
+    """The task is ready to be claimed, but its last attempt has set a ``wait`` condition."""
     CONFLICTED = auto()
     """The task is unfinished and has ``conflicts``."""
     FAILED = auto()
-    """The task is ready and has ``failures``."""
+    """The task is ready to be claimed, and has had failed attempts."""
     REMOVED = auto()
-    """The task was removed after the retention period. It is in no other list, not even that of its state."""
+    """The task's details were removed after the retention period.
+
+    The index has such a task in no other list, not even in the list of its state.
+    """
 
 
 _IndexKey = str | TaskGroup | tuple[str, ...]
-"""Identifies a list of the index by a state, a group, or the sorted labels of ready tasks."""
+"""Identifies one list of a ``TaskIndex``: by a task state, by a ``TaskGroup``, or by the sorted labels that ready
+tasks have.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,12 +79,15 @@ class TaskIndex:
     _lists: Mapping[_IndexKey, list[str]] = field(default_factory=dict)
     _positions: Mapping[str, int] = field(default_factory=dict)
     _dependents: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Maps each task to the tasks that have or had it in ``after``."""
+    """Maps each task id to the ids of the tasks that depend, or once depended, on that task through their field
+    ``after``.
+    """
     _changes: tuple[list[str], ...] = ()
-    """Lists the changed tasks of each recent call of ``with_changes`` that led to this index."""
+    """Holds one list of changed task ids for each recent call of ``with_changes`` that led to this index."""
     _ranks: dict[str, task_order.TaskRank] = field(default_factory=dict, compare=False)
-    """Caches the ranks once they are first requested. They are passed on to the next index if the order stays the
-    same.
+    """Caches each task's rank in the start order, once the ranks are first requested.
+
+    The next index shares this cache if its changes do not affect the order.
     """
 
     def get_task_names(self, key: _IndexKey) -> Sequence[str]:
@@ -104,7 +114,9 @@ class TaskIndex:
         return self._ranks
 
     def get_dependents(self, name: str) -> Sequence[str]:
-        """Return the tasks that have, or once had, this task in ``after``."""
+        """Return the ids of the tasks that depend, or once depended, on the task ``name`` through their field
+        ``after``.
+        """
         return self._dependents.get(name, ())
 
     @property
@@ -115,9 +127,9 @@ class TaskIndex:
         return TaskCounts(counts, finished, len(self.get_task_names(TaskGroup.REMOVED)))
 
     def list_changed_since(self, older: TaskIndex) -> list[str] | None:
-        """List the tasks that have changed since an older index from which this one was derived.
+        """Return the ids of the tasks that have changed since the index ``older``.
 
-        Return None if that is unknown.
+        Return None if this index was not recently derived from ``older``, so that the changes are unknown.
         """
         for place, names in enumerate(self._changes):
             if older._changes and names is older._changes[-1]:
@@ -127,8 +139,8 @@ class TaskIndex:
     def with_changes(
         self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
     ) -> TaskIndex:
-        """Build the index of ``after`` from this index of ``before``. New tasks are added in the order of
-        ``changed``.
+        """Build the index for the tasks ``after``, given that this index describes the tasks ``before`` and that
+        only the tasks in ``changed`` differ. New tasks are added in the order of ``changed``.
         """
         positions = self._positions
         if added := [name for name in changed if name not in before]:
@@ -179,9 +191,10 @@ def _get_blocking_fields(task: BoardTask) -> tuple[bool, tuple[str, ...] | None]
 
 
 def _iter_index_keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[_IndexKey]:
-    """Yield the keys of the lists that contain this task.
+    """Yield the key of each index list that ``task`` belongs in.
 
-    In an excerpt of a board, one of its dependencies may be missing.
+    ``tasks`` may be only an excerpt of a board. If a dependency of ``task`` is missing there, the task does not count
+    as ready.
     """
     yield TaskGroup.REMOVED if task.removed else task.state
     if task.is_finished:
@@ -201,7 +214,7 @@ def _iter_index_keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterato
             yield tuple(sorted(set(task.labels)))
 
 
-def _wrap_to_drop_index(method: Callable[..., Any]) -> Any:
+def _wrap_to_invalidate_index(method: Callable[..., Any]) -> Any:
     @wraps(method)
     def changing(self: IndexedTasks, /, *arguments: Any, **named: Any) -> Any:
         self.index = self.totals = None
@@ -211,13 +224,16 @@ def _wrap_to_drop_index(method: Callable[..., Any]) -> Any:
 
 
 class IndexedTasks(dict[str, BoardTask]):
-    """Stores tasks as a dict together with their index. A caller may modify it like any dict, which discards the
-    index.
+    """Stores a board's tasks as a dict, together with their ``TaskIndex``.
+
+    A caller may modify the dict, which discards the index.
     """
 
     index: TaskIndex | None = None
     totals: TaskCounts | None = None
-    """Holds the task counts of the whole board, if this is an excerpt."""
+    """Holds the task counts of the whole board if this dict has only an excerpt of the board's tasks, and is None
+    otherwise.
+    """
 
     @classmethod
     def from_tasks(cls, tasks: Mapping[str, BoardTask]) -> IndexedTasks:
@@ -233,14 +249,14 @@ class IndexedTasks(dict[str, BoardTask]):
         made.index = get_task_index(self).with_changes(self, made, list(changed))
         return made
 
-    __setitem__ = _wrap_to_drop_index(dict.__setitem__)
-    __delitem__ = _wrap_to_drop_index(dict.__delitem__)
-    __ior__ = _wrap_to_drop_index(dict.__ior__)
-    clear = _wrap_to_drop_index(dict.clear)
-    pop = _wrap_to_drop_index(dict.pop)
-    popitem = _wrap_to_drop_index(dict.popitem)
-    setdefault = _wrap_to_drop_index(dict.setdefault)
-    update = _wrap_to_drop_index(dict.update)
+    __setitem__ = _wrap_to_invalidate_index(dict.__setitem__)
+    __delitem__ = _wrap_to_invalidate_index(dict.__delitem__)
+    __ior__ = _wrap_to_invalidate_index(dict.__ior__)
+    clear = _wrap_to_invalidate_index(dict.clear)
+    pop = _wrap_to_invalidate_index(dict.pop)
+    popitem = _wrap_to_invalidate_index(dict.popitem)
+    setdefault = _wrap_to_invalidate_index(dict.setdefault)
+    update = _wrap_to_invalidate_index(dict.update)
 
 
 def get_task_index(tasks: Mapping[str, BoardTask]) -> TaskIndex:
@@ -276,9 +292,10 @@ def list_first_tasks_in_state(tasks: Mapping[str, BoardTask], state: str, count:
 
 
 def find_changed_tasks(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
-    """Find the tasks that are new or different in ``after``.
+    """Return the tasks that are new or different in ``after``, compared with ``before``.
 
-    For two recent reads of one cached board, only those tasks are examined.
+    If both come from recent reads of the same cached board, their indexes say which tasks changed, so that not every
+    task is compared.
     """
     old, new = (tasks.index if isinstance(tasks, IndexedTasks) else None for tasks in (before, after))
     names = new.list_changed_since(old) if old and new else None

@@ -46,8 +46,9 @@ def rank_tasks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dic
 
 
 def preserves_task_order(old: BoardTask | None, new: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
-    """Return whether this change to a task leaves the order of all other tasks the same. Claims, reviews and merges
-    do.
+    """Return whether changing a task from ``old`` to ``new`` leaves the start order of all other tasks unchanged.
+
+    That is the case for claims, reviews and merges.
     """
     if old is None or (old.after, old.priority, old.order) != (new.after, new.priority, new.order):
         return False

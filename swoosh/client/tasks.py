@@ -55,15 +55,17 @@ from swoosh.state import (
 )
 
 PROGRESS_ONLY_TRANSITIONS = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT")
-"""These transitions change the board, but give nobody new work to do."""
+"""Lists the transitions that only report progress: they change the board, but create no new work for any agent or
+merger.
+"""
 HOLD_REGIONS = ("Lifecycle", "Policy", "Control")
 """Lists the regions of the state that ``explain_project_hold`` reads."""
 
 
 def explain_project_hold(project: State | None) -> tuple[str, str]:
-    """Return why the project accepts no transitions now, and who can change that.
+    """Return two texts: why the project accepts no transitions now, and who can change that.
 
-    The second text is empty if the project has ended. Both are empty if it accepts transitions.
+    The second text is empty if the project has ended. Both texts are empty if the project accepts transitions.
     """
     if project is None:
         return "there is no such project", "its creator"
@@ -85,13 +87,15 @@ class _RulesAndTasks(NamedTuple):
 
 
 class BoardSnapshot(_RulesAndTasks):
-    """The board as it was read: the rules, and the tasks by id in the order in which they were added.
+    """Holds the board as it was read: the rules, and the tasks by id in the order in which they were added.
 
-    Later reads do not change it. The dict is the caller's own, but the tasks in it are shared and must not be changed.
-    The lists and counts below come from an index, unless the caller has made or changed the dict. They leave
-    out tasks that were ``removed`` after the retention period. Those stay in the dict, since others may name them.
+    Later reads do not change a snapshot. The caller may modify the dict ``tasks``, but the task objects in it are
+    shared and must not be changed. The snapshot's lists and counts come from an index, unless the caller has made or
+    changed the dict. They leave out tasks that were ``removed`` after the retention period. Removed tasks stay in the
+    dict, because other tasks may refer to them.
 
-    ``council`` is the council that works on the board, if any. It is no item of the tuple, which callers unpack.
+    ``council`` is the council that works on the board, if any. It is an attribute and not an item of the tuple, because
+    callers unpack the tuple into rules and tasks.
     """
 
     council: BoardCouncil | None = None
@@ -128,7 +132,10 @@ class BoardSnapshot(_RulesAndTasks):
         return get_task_index(self.tasks).list_tasks_in_states(states)
 
     def count_in_states(self, *states: str) -> int:
-        """Count the tasks that are in one of these states. An excerpt gives the count for the whole board."""
+        """Count the tasks that are in one of ``states``.
+
+        The count covers the whole board, even if this snapshot is only an excerpt.
+        """
         counts = self.totals.counts
         return sum(counts.get(state, 0) for state in set(states))
 
@@ -136,7 +143,7 @@ class BoardSnapshot(_RulesAndTasks):
     def totals(self) -> TaskCounts:
         """Return how many tasks are in each state, and how many are finished.
 
-        An excerpt gives the counts for the whole board.
+        The counts cover the whole board, even if this snapshot is only an excerpt.
         """
         return count_board_tasks(self.tasks)
 
@@ -156,7 +163,8 @@ class FullBoardSnapshot(NamedTuple):
 class BoardExcerpt(NamedTuple):
     """Holds a part of a board.
 
-    ``board`` has the tasks in ``shown``, and the other tasks that explain why those are waiting.
+    ``shown`` lists the ids of the selected tasks. ``board`` has these tasks, and also the tasks that they are waiting
+    for.
     """
 
     board: BoardSnapshot
@@ -182,11 +190,13 @@ class _ExcerptResponse(ResponseWithHlc, frozen=True):
 
 
 class Report(NamedTuple):
-    """Holds an agent's report on one attempt. ``swoosh.state.Attempt`` explains the fields. It needs statechart 5.
+    """Holds an agent's report on one attempt at a task.
 
-    ``number`` is the task's ``claims`` after the claim. An agent that reports ``wrote=False`` has changed nothing, and
-    so may still review the task later. An agent that reports how many ``messages`` it has received cannot submit while
-    there are unread ones.
+    ``swoosh.state.Attempt`` explains the fields. Reports need statechart version 5.
+
+    ``number`` is the attempt's number, which is the task's ``claims`` after the claim. An agent that reports
+    ``wrote=False`` has changed nothing, and so may still review the task later. An agent that reports how many
+    ``messages`` it has received cannot submit while the task has further, unread messages.
     """
 
     number: int
@@ -204,10 +214,12 @@ class Report(NamedTuple):
 
 
 class Ending(NamedTuple):
-    """Describes how an attempt ended, with values of ``AttemptOutcome`` and ``AttemptCause``. It needs statechart 5.
+    """Describes how an attempt at a task ended, with values of ``AttemptOutcome`` and ``AttemptCause``.
 
-    A blocked attempt may name the tasks that it ``needs``, which become dependencies, or wait until ``until_merges``
-    tasks are finished. An unavailable agent may say when it can work again.
+    It needs statechart version 5.
+
+    A blocked attempt may name the tasks that it ``needs``, which become dependencies, or may wait until
+    ``until_merges`` tasks are finished. An unavailable agent may give the time ``until_ms`` at which it can work again.
     """
 
     outcome: str
@@ -219,7 +231,9 @@ class Ending(NamedTuple):
 
 
 class WorkLocation(NamedTuple):
-    """Names a ``commit`` that contains the same work on a ``task`` as the task's ``merge`` commit."""
+    """Says where else the merged work of ``task`` is found: ``commit`` contains the same change as the task's merge
+    commit ``merge``.
+    """
 
     task: str
     merge: str
@@ -250,9 +264,9 @@ class FinishedCheck(NamedTuple):
 
 
 def _omit_empty_inputs(**inputs: Any) -> dict[str, Any]:
-    """Keep only the inputs that have a value.
+    """Return only the proposal inputs whose values are not empty, zero or false.
 
-    An older statechart refuses the inputs of a newer one, so they are sent only when they are set.
+    An older statechart refuses inputs that only newer statecharts know, so such inputs are sent only when they are set.
     """
     return {name: value for name, value in inputs.items() if value}
 
@@ -262,9 +276,9 @@ def _omit_none_values(members: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _structs_to_inputs(items: Iterable[msgspec.Struct]) -> list[dict[str, Any]]:
-    """Convert structs of the state to input dicts.
+    """Convert structs of the state to dicts for a proposal's inputs.
 
-    Leave out fields that are empty by default, because a proposal may have only 1,000 fields.
+    Leave out fields that are unset or an empty tuple, because a proposal may have only 1,000 fields.
     """
     named = (msgspec.structs.asdict(item).items() for item in items)
     empty = ((), msgspec.UNSET)
@@ -276,10 +290,10 @@ def _amounts_to_inputs(amounts: Usage | Budget) -> dict[str, Any]:
 
 
 class Board:
-    """The tasks of one project. The client's key signs every step.
+    """Reads and changes the task board of one project. The client's key signs every change.
 
     Args:
-        view: what earlier reads have shown. Boards of the same project may share one.
+        view: caches the board between reads. ``Board`` objects of the same project may share one cache.
     """
 
     def __init__(self, client: Client, project: str, view: BoardCache | None = None) -> None:
@@ -295,24 +309,26 @@ class Board:
         return (await self.read_with_queue())[0]
 
     async def read_with_queue(self) -> tuple[BoardSnapshot, MergeQueue]:
-        """Read the board as ``read`` does, together with the merge queue's record of the target and its checks at
-        the same moment.
+        """Read the board and the merge queue's state at the same moment, and return both.
+
+        The queue's state has the recorded commit of the target branch and the recorded checks.
         """
         snapshot = await self.snapshot()
         return snapshot.board, snapshot.queue
 
     async def snapshot(self) -> FullBoardSnapshot:
-        """Read the board as ``read`` does, together with the merge queue and the usage at the same moment."""
+        """Read the board, the merge queue, the usage and the agent pools, all at the same moment."""
         board = await self._view.read(self.client, self.project)
         seen = BoardSnapshot(board.rules, IndexedTasks.from_tasks(board.tasks), board.council)
         return FullBoardSnapshot(seen, board.queue, board.usage, board.pools)
 
     async def excerpt(self, *names: str, each: int = 0) -> BoardExcerpt:
-        """Read the named tasks that exist, and the first ``each`` tasks of every state, at most 1,000.
+        """Read a part of the board: the tasks in ``names`` that exist, and the first ``each`` tasks of every state, at
+        most 1,000.
 
         States that need a person come first. Open tasks are listed in the order in which agents take them, merged and
-        dropped ones newest first, and the others as they were added. This fetches little, however large the board is.
-        It raises the same errors as ``read``.
+        dropped tasks newest first, and all other tasks in the order in which they were added. The response stays small,
+        however large the board is. The method raises the same errors as ``read``.
         """
         query = {
             "project": self.project,
@@ -342,10 +358,10 @@ class Board:
         return f"{why}; only {who} can change that" if who else why
 
     async def changes(self, *but: str) -> AsyncIterator[None]:
-        """Yield once when watching has begun, and then after every transition of the project, without end.
+        """Yield once when watching has begun, and then after every transition of the project, endlessly.
 
-        Read the board each time, and you miss nothing. ``but`` names transitions to ignore, such as TASK_RENEWED, which
-        each working agent proposes every few seconds.
+        A caller that reads the board after each yield misses no change. ``but`` names transitions to ignore, such as
+        TASK_RENEWED, which each working agent proposes every few seconds.
         """
         async for event in self.client.watch(self.project, after=RESYNC_EVENT_ID):
             if event.transition not in but:
@@ -358,33 +374,39 @@ class Board:
         return {principal: identity["Name"] for principal, identity in entries.items()}
 
     async def add(self, tasks: Iterable[Mapping[str, Any]], *, idem_key: str | None = None) -> Outcome:
-        """Put tasks on the board, all or none.
+        """Add ``tasks`` to the board. Either all of them are added, or none.
 
-        Each has an ``id`` and a ``title``, and may have ``text``, ``after`` (ids of tasks that come first), ``source``
-        (an address) and ``outside`` (a stranger may have written it). Statechart 5 also knows ``priority``, ``labels``,
-        ``files``, ``order``, ``origin``, ``goal`` and ``auto_accept``. With statechart 6, an operator may name an
-        ``acceptance`` command.
+        Each task has an ``id`` and a ``title``. It may have ``text``, ``after`` (the ids of tasks that must finish
+        first), ``source`` (an address) and ``outside`` (true if a stranger may have written the task). Statechart
+        version 5 also accepts ``priority``, ``labels``, ``files``, ``order``, ``origin``, ``goal`` and ``auto_accept``.
+        With version 6, an operator may name an ``acceptance`` command.
         """
         return await self._propose_step("TASKS_ADDED", idem_key, tasks=list(tasks))
 
     async def revise(self, revisions: Iterable[Mapping[str, Any]], *, idem_key: str | None = None) -> Outcome:
-        """Change tasks, all or none. It needs statechart 5.
+        """Change existing tasks. Either all ``revisions`` are applied, or none. This needs statechart version 5.
 
         Each revision has an ``id``, and may have ``priority``, ``labels``, ``files``, ``order`` and ``origin``. For an
-        open or stuck task it may also have ``title``, ``text``, ``after`` and ``drop``, and for a dropped one
-        ``reopen``. The last two give a reason. With statechart 6, an operator may set the ``acceptance`` command of an
-        open or stuck task, or remove it with an empty one.
+        open or stuck task it may also have ``title``, ``text``, ``after`` and ``drop``, and for a dropped task it may
+        have ``reopen``. The value of ``drop`` or ``reopen`` is the reason. With version 6, an operator may set the
+        ``acceptance`` command of an open or stuck task, or remove it by passing an empty command.
         """
         return await self._propose_step("TASKS_REVISED", idem_key, tasks=list(revisions))
 
     async def edit(
         self, task: str, title: str, text: str, *, outside: bool = False, idem_key: str | None = None
     ) -> Outcome:
-        """Replace the title and the text of an open or stuck task. ``outside`` is as in ``add``."""
+        """Replace the title and the text of an open or stuck task.
+
+        Set ``outside`` if a stranger may have written the new text.
+        """
         return await self._propose_step("TASK_EDITED", idem_key, task=task, title=title, text=text, outside=outside)
 
     async def configure(self, rules: TaskRules, *, idem_key: str | None = None) -> Outcome:
-        """Set base, target, check, approvals and tries. ``change_rules`` sets the other rules."""
+        """Set the board's base branch, target branch, check command, required approvals and retry limit from ``rules``.
+
+        ``change_rules`` sets the setup command, protected paths and caches.
+        """
         inputs = {name: getattr(rules, name) for name in ("base", "target", "check", "approvals", "tries")}
         return await self._propose_step("TASKS_CONFIGURED", idem_key, **inputs)
 
@@ -396,7 +418,10 @@ class Board:
         caches: Sequence[str] | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Set the setup command, protected paths or caches. A rule that is not given stays; an empty one is removed."""
+        """Set the board's setup command, protected paths or caches.
+
+        An argument of None leaves that rule unchanged, and an empty value removes the rule.
+        """
         lists = {"protected": protected, "caches": caches}
         given: dict[str, Any] = {name: list(value) for name, value in lists.items() if value is not None}
         if setup is not None:
@@ -404,25 +429,31 @@ class Board:
         return await self._propose_step("TASK_RULES_CHANGED", idem_key, **given)
 
     async def limit_follow_ups(self, most: int | None, *, idem_key: str | None = None) -> Outcome:
-        """Say how many tasks agents may add in all; None for any number. It needs statechart 5."""
+        """Limit the total number of follow-up tasks that agents may add to ``most``.
+
+        None removes the limit. This needs statechart version 5.
+        """
         return await self._propose_step("TASK_RULES_CHANGED", idem_key, follow_ups=most)
 
     async def share_answers(self, answers: Sequence[AnsweredQuestion], *, idem_key: str | None = None) -> Outcome:
-        """Replace the answers that the agents of every task get. It needs statechart 5."""
+        """Replace the list of answered questions that is given to the agents of every task.
+
+        This needs statechart version 5.
+        """
         return await self._propose_step("TASK_RULES_CHANGED", idem_key, answers=_structs_to_inputs(answers))
 
     async def announce(
         self, kind: str, role: str, *, seconds: float, size: int = 1, labels: Sequence[str] = (), available: bool = True
     ) -> Outcome:
-        """Announce that a pool of agents is present for ``seconds``.
+        """Announce that a pool of agents is present for the next ``seconds``.
 
-        Pass 0 when the pool leaves. It needs statechart 5.
+        Pass 0 as ``seconds`` when the pool leaves. This needs statechart version 5.
         """
         pool = {"kind": kind, "role": role, "size": size, "labels": list(labels), "available": available}
         return await self._propose_step("AGENTS_PRESENT", None, lease_ms=int(seconds * 1000), **pool)
 
     async def claim(self, task: str, *, agent: str, seconds: float, idem_key: str | None = None) -> Outcome:
-        """Take an open task. Unless the claim is renewed, it ends after this time."""
+        """Claim an open task for ``agent``. The claim expires after ``seconds`` unless it is renewed."""
         return await self._propose_step("TASK_CLAIMED", idem_key, task=task, agent=agent, lease_ms=int(seconds * 1000))
 
     async def renew(
@@ -436,10 +467,10 @@ class Board:
         withdraws: bool = False,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Renew the claim on a task, and report progress.
+        """Renew the claim on a task for ``seconds``, and report progress in ``note``.
 
-        With statechart 5, also report the attempt's usage since its start, and how many ``messages`` it has received.
-        ``withdraws`` cancels an open ``request``.
+        With statechart version 5, also report the attempt's ``usage`` since its start, and how many ``messages`` the
+        agent has received. ``withdraws`` cancels the agent's open question to a person (see ``request``).
         """
         more = _omit_empty_inputs(usage=usage and _amounts_to_inputs(usage), messages=messages, withdraws=withdraws)
         return await self._propose_step(
@@ -465,13 +496,15 @@ class Board:
         unpushed: Unpushed | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Report the work: a commit, or the address of a result that is in no repository.
+        """Submit the work on a claimed task: either a ``commit``, or as ``evidence`` the address of a result that is in
+        no repository.
 
-        With ``holds``, only a person can approve it, for these reasons. ``remarks`` are shown to its reviewer.
-        ``runs`` says how it was tested, and ``findings`` what that has shown.
-        With a ``base``, only the difference between that and the commit is merged. ``change`` is its id.
-        The result of a goal is a ``proposal``, with an ``evidence`` that differs from one proposal to the next.
-        An ``unpushed`` commit is neither reviewed by agents nor merged before ``pushed`` is called.
+        ``holds`` lists reasons why only a person may approve the submission. ``remarks`` are shown to the reviewer.
+        ``runs`` says how the work was tested, and ``findings`` says what the tests have shown. With a ``base``, only
+        the difference between ``base`` and ``commit`` is merged, and ``change`` is the id of that difference.
+
+        A goal submits a ``proposal`` of tasks instead, with an ``evidence`` that differs from one proposal to the next.
+        A commit that is marked as ``unpushed`` is neither reviewed by agents nor merged before ``pushed`` is called.
         """
         more = _omit_empty_inputs(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
         more |= _omit_empty_inputs(
@@ -489,31 +522,48 @@ class Board:
         )
 
     async def allow_push(self, task: str, commit: str, *, idem_key: str | None = None) -> Outcome:
-        """Let a withheld submission be pushed to the shared remote. That does not approve it."""
+        """Allow a submission whose push was withheld to be pushed to the shared remote.
+
+        This does not approve the submission.
+        """
         return await self._propose_step("TASK_PUSH_ALLOWED", idem_key, task=task, commit=commit)
 
     async def pushed(self, task: str, commit: str, branch: str, *, idem_key: str | None = None) -> Outcome:
-        """Report that a submission which waited for its push is on a branch of the shared remote."""
+        """Report that a submitted commit, which had not been pushed so far, is now on ``branch`` of the shared
+        remote.
+        """
         return await self._propose_step("TASK_PUSHED", idem_key, task=task, commit=commit, branch=branch)
 
     async def push_failed(
         self, task: str, commit: str, reason: str, *, failed: bool = False, idem_key: str | None = None
     ) -> Outcome:
-        """Report why the remote refuses a submission. With ``failed``, the work is the cause, and is sent back."""
+        """Report why the shared remote refuses the push of a submission.
+
+        Set ``failed`` if the work itself is the cause, so that the task is sent back for rework.
+        """
         return await self._propose_step(
             "TASK_PUSH_FAILED", idem_key, task=task, commit=commit, reason=reason, failed=failed
         )
 
     async def send_back(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
-        """Count a failed try, and keep the claim in order to fix the work. Refused if it was the task's last try."""
+        """Count a failed attempt at the task, but keep the claim so that the agent can fix the work.
+
+        The step is refused if the task has reached its retry limit.
+        """
         return await self._propose_step("TASK_SENT_BACK", idem_key, task=task, reason=reason)
 
     async def give_back(self, task: str, reason: str, *, failed: bool = False, idem_key: str | None = None) -> Outcome:
-        """Open a claimed task for others. After several failures it waits for a person."""
+        """Give up the claim on a task, so that other agents can take it.
+
+        Set ``failed`` to count a failed attempt. After several failed attempts, the task waits for a person.
+        """
         return await self._propose_step("TASK_RETURNED", idem_key, task=task, reason=reason, failed=failed)
 
     async def end_attempt(self, task: str, ending: Ending, report: Report, *, idem_key: str | None = None) -> Outcome:
-        """Give a claimed task back, and say how the attempt ended. That decides what the task waits for."""
+        """Give up the claim on a task, and record how the attempt ended.
+
+        The ``ending`` determines what the task waits for before it is claimed again.
+        """
         inputs = _omit_empty_inputs(**ending._replace(needs=())._asdict()) | _omit_empty_inputs(
             needs=list(ending.needs)
         )
@@ -530,7 +580,10 @@ class Board:
         started_ms: int,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Record a review, or an attempt whose claim has already ended. The task keeps its state."""
+        """Record a reviewer's run, or an attempt whose claim has already expired, in the task's list of attempts.
+
+        The task's state does not change.
+        """
         how = {"outcome": ending.outcome, "cause": ending.cause, "reason": ending.reason}
         who = {"role": role, "agent": agent, "started_ms": started_ms}
         return await self._propose_step(
@@ -538,7 +591,10 @@ class Board:
         )
 
     async def answer(self, task: str, answer: str, *, for_all: bool = False, idem_key: str | None = None) -> Outcome:
-        """Answer an agent's question, and open its task again. With ``for_all``, the agents of every task get it."""
+        """Answer an agent's question about a task, and reopen the task.
+
+        With ``for_all``, the agents of all tasks get the answer too.
+        """
         return await self._propose_step(
             "TASK_ANSWERED", idem_key, task=task, answer=answer, **_omit_empty_inputs(for_all=for_all)
         )
@@ -554,9 +610,10 @@ class Board:
         tasks: Sequence[ProposedTask] = (),
         idem_key: str | None = None,
     ) -> Outcome:
-        """``approve`` or ``reject`` the work of somebody else.
+        """Give the ``verdict`` ``approve`` or ``reject`` on a submission that somebody else has written.
 
-        With statechart 5, a rejection may have ``comments``, and the approval of a plan its edited ``tasks``.
+        With statechart version 5, a rejection may have line ``comments``, and the approval of a goal's plan may have
+        the edited ``tasks``.
         """
         more = _omit_empty_inputs(comments=_structs_to_inputs(comments), tasks=_structs_to_inputs(tasks))
         inputs = {"task": task, "commit": commit, "verdict": verdict, "reason": reason, **more}
@@ -566,9 +623,11 @@ class Board:
     async def delay(
         self, task: str, commit: str, reason: str, *, cause: str | None = None, idem_key: str | None = None
     ) -> Outcome:
-        """Record why the accepted commit is not merged yet. Pass an empty reason if it can be merged now.
+        """Record why a task's accepted commit is not merged yet.
 
-        With statechart 6, ``cause`` is a code for that reason.
+        Pass an empty ``reason`` once the commit can be merged.
+
+        With statechart version 6, ``cause`` is a code for the reason.
         """
         inputs = {"task": task, "commit": commit, "reason": reason, **_omit_empty_inputs(cause=cause)}
         return await self._propose_step("TASK_DELAYED", idem_key, **inputs)
@@ -576,10 +635,10 @@ class Board:
     async def merged(
         self, task: str, commit: str, merged: str, *, check: int = 0, pull_request: int = 0, idem_key: str | None = None
     ) -> Outcome:
-        """Report that the accepted commit is part of the target branch, in the commit ``merged``.
+        """Report that a task's accepted ``commit`` has been merged into the target branch, as the commit ``merged``.
 
-        ``check`` is the number of a recorded check that it has passed. Without one, the task shows as unchecked.
-        ``pull_request`` is the number of its recorded request, if the forge has merged that.
+        ``check`` is the number of a recorded check that the work has passed. If it is 0, the task shows as unchecked.
+        ``pull_request`` is the number of the task's recorded pull request, if the forge has merged that pull request.
         """
         more = _omit_empty_inputs(check=check, pull_request=pull_request)
         return await self._propose_step("TASK_MERGED", idem_key, task=task, commit=commit, merged=merged, **more)
@@ -597,13 +656,15 @@ class Board:
         source: ConflictSource | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Open a task that was done, accepted, stuck, merged or dropped.
+        """Reopen a task that was done, accepted, stuck, merged or dropped.
 
-        With ``commit``, only while that commit is accepted and awaits its merge. ``conflict`` says that it no longer
-        merges, which costs the task no try and puts it ahead of new tasks; ``files`` says where. ``fails_with`` is a
-        merged task together with which it fails the check.
+        With ``commit``, the task is reopened only while that commit is accepted and awaits its merge. ``conflict`` says
+        that the commit no longer merges cleanly, and ``files`` lists the conflicting files. A conflict does not count
+        as a failed attempt, and puts the task ahead of new tasks. ``fails_with`` names a merged task in combination
+        with which the commit fails the check.
 
-        With statechart 6, a conflict may name its ``source``. A second conflict with the same one costs a try.
+        With statechart version 6, a conflict may name its ``source``. A second conflict with the same source counts as
+        a failed attempt.
         """
         inputs = {"task": task, "reason": reason, "failed": failed, "commit": commit}
         more = _omit_empty_inputs(conflict=conflict, files=list(files), fails_with=fails_with)
@@ -617,11 +678,14 @@ class Board:
     # --- steering; these steps need statechart 5 ----------------------------------------------------------------------
 
     async def stop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
-        """Take a task from its agent, or keep agents from taking it. It is stuck until ``reopen``."""
+        """Stop work on a task: end its agent's claim, if there is one, and keep other agents from claiming it.
+
+        The task stays stuck until ``reopen`` is called.
+        """
         return await self._propose_step("TASK_STOPPED", idem_key, task=task, reason=reason)
 
     async def message(self, task: str, text: str, *, idem_key: str | None = None) -> Outcome:
-        """Send a message to the agent that works on a task, and to every later one."""
+        """Send a message to the agent that works on a task, and to every agent that works on the task later."""
         return await self._propose_step("TASK_MESSAGED", idem_key, task=task, text=text)
 
     async def request(
@@ -634,7 +698,9 @@ class Board:
         choices: Sequence[Choice] = (),
         idem_key: str | None = None,
     ) -> Outcome:
-        """Ask a person something, and keep the claim. The answer appears in the task's ``request``.
+        """Ask a person a question about a task, while the agent keeps its claim.
+
+        The answer appears in the task's field ``request``.
 
         ``kind`` is a value of ``RequestKind``.
         """
@@ -646,14 +712,20 @@ class Board:
     async def answer_request(
         self, task: str, attempt: int, number: int, answer: str, *, idem_key: str | None = None
     ) -> Outcome:
-        """Answer request ``number`` of the running attempt, whose number is the task's ``claims``."""
+        """Answer the question with the given ``number`` that an agent has asked during a running attempt.
+
+        ``attempt`` is the number of that attempt, which is the task's ``claims``.
+        """
         inputs = {"task": task, "attempt": attempt, "number": number, "answer": answer}
         return await self._propose_step("TASK_REQUEST_ANSWERED", idem_key, **inputs)
 
     async def set_budgets(
         self, *, task: Budget | None = None, day: Budget | None = None, idem_key: str | None = None
     ) -> Outcome:
-        """Set the budget of each task or of each day. One that is not given stays; ``Budget()`` removes it."""
+        """Set the usage budget for each ``task``, for each ``day``, or both.
+
+        An argument of None leaves that budget unchanged, and an empty ``Budget()`` removes it.
+        """
         given = _omit_none_values({"task": task and _amounts_to_inputs(task), "day": day and _amounts_to_inputs(day)})
         return await self._propose_step("BUDGETS_SET", idem_key, **given)
 
@@ -670,12 +742,18 @@ class Board:
     # --- the merge queue; these steps need statechart 5 ---------------------------------------------------------------
 
     async def start_check(self, purpose: str, tasks: Sequence[str], *, seconds: float) -> Outcome:
-        """Say that a check begins, and how long it may take. ``purpose`` is a value of ``CheckPurpose``."""
+        """Record that a merger begins a check of ``tasks``, which may take up to ``seconds``.
+
+        ``purpose`` is a value of ``CheckPurpose``.
+        """
         inputs = {"purpose": purpose, "tasks": list(tasks), "timeout_ms": int(seconds * 1000)}
         return await self._propose_step("CHECK_STARTED", None, **inputs)
 
     async def finish_check(self, check: FinishedCheck, *, idem_key: str | None = None) -> Outcome:
-        """Record how a check has ended. It is refused if the rules name other commands by now."""
+        """Record the result of a merger's check.
+
+        The step is refused if the board's check command or setup command has changed since the check ran.
+        """
         return await self._propose_step("CHECK_FINISHED", idem_key, **check.inputs())
 
     async def target_moved(
@@ -688,9 +766,12 @@ class Board:
         resets: int = 0,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Record the target's commit in place of ``previous``. No merger made the ``foreign`` commits.
+        """Record that the target branch has moved from the commit ``previous`` to ``commit``.
 
-        ``resets`` is that member of the queue as it was read, so that a reset since then is not overwritten.
+        ``foreign`` lists the new commits that no merger has made.
+
+        Pass the merge queue's ``resets`` counter as it was read, so that this step cannot overwrite a reset of the
+        target branch that has happened since.
         """
         inputs = {"branch": branch, "commit": commit, "previous": previous, "foreign": list(foreign)}
         return await self._propose_step("TARGET_MOVED", idem_key, **inputs, **_omit_empty_inputs(resets=resets))
@@ -708,22 +789,30 @@ class Board:
         foreign: Sequence[str] = (),
         idem_key: str | None = None,
     ) -> Outcome:
-        """Move the target back to ``commit``, and give up its tip ``discarded``. ``previous`` is its recorded commit.
+        """Record that the target branch is reset to ``commit``, discarding its tip ``discarded``.
 
-        The merged ``tasks`` that it loses are opened again, or dropped. A running merger moves the branch.
-        ``foreign`` are those of its recorded foreign commits that it loses.
+        ``previous`` is the branch's last recorded commit. A running merger then moves the branch.
+
+        ``tasks`` are the merged tasks that the branch loses. They are reopened, or dropped if ``drop`` is set.
+        ``foreign`` lists the recorded commits that the branch loses and that no merger has made.
         """
         move = {"branch": branch, "commit": commit, "previous": previous, "discarded": discarded}
         lost = {"tasks": list(tasks), "foreign": list(foreign)}
         return await self._propose_step("TARGET_RESET", idem_key, **move, **lost, reason=reason, drop=drop)
 
     async def warn(self, warning: MergeWarning) -> Outcome:
-        """Record a merger's warning, in place of one with the same code and task. It needs statechart 6."""
+        """Record a merger's warning, replacing any warning with the same code and task.
+
+        This needs statechart version 6.
+        """
         inputs = _omit_empty_inputs(**msgspec.structs.asdict(warning) | {"since_ms": None})
         return await self._propose_step("MERGE_WARNING_RAISED", None, **inputs)
 
     async def clear_warning(self, warning: MergeWarning) -> Outcome:
-        """Remove the warning with this one's code and task. It needs statechart 6."""
+        """Remove the recorded merger warning that has the same code and task as ``warning``.
+
+        This needs statechart version 6.
+        """
         return await self._propose_step(
             "MERGE_WARNING_CLEARED", None, **_omit_empty_inputs(code=warning.code, task=warning.task)
         )
@@ -733,20 +822,26 @@ class Board:
     # Each takes the ``queue`` on which it was decided, and is refused if another of these steps was taken since.
 
     async def follow_base(self, queue: MergeQueue, branch: str, commit: str) -> Outcome:
-        """Record the newest commit of the user's branch, before it is brought into the target."""
+        """Record ``commit`` as the newest commit of the user's branch, before a merger brings that commit into the
+        target branch.
+        """
         return await self._propose_following_step("BASE_FOLLOWED", queue, branch=branch, commit=commit)
 
     async def locate_work(
         self, queue: MergeQueue, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
     ) -> Outcome:
-        """Record merged work that the user has ``taken``, or that was ``carried`` over to a rebuilt target."""
+        """Record further commits that contain the work of merged tasks.
+
+        ``taken`` lists work that the user has taken into their own branch, and ``carried`` lists work that was copied
+        to a rebuilt target branch.
+        """
         inputs = _omit_empty_inputs(
             taken=[each._asdict() for each in taken], carried=[each._asdict() for each in carried]
         )
         return await self._propose_following_step("WORK_LOCATED", queue, **inputs)
 
     async def request_rebuild(self, queue: MergeQueue, answers: Sequence[RebuildAnswer] = ()) -> Outcome:
-        """Ask the mergers to rebuild the target on the user's branch."""
+        """Ask the mergers to rebuild the target branch on top of the user's branch."""
         return await self._propose_following_step(
             "TARGET_REBUILD_REQUESTED", queue, answers=_structs_to_inputs(answers)
         )
@@ -761,7 +856,10 @@ class Board:
         removed: Sequence[str] = (),
         foreign: Sequence[str] = (),
     ) -> Outcome:
-        """Record that the target belongs at ``commit``, which is built on ``base``. A merger then moves the branch."""
+        """Record that the target branch was rebuilt on the commit ``base``, and that its new tip is ``commit``.
+
+        A merger then moves the branch there.
+        """
         move = {"branch": queue.branch, "commit": commit, "previous": queue.commit, "resets": queue.resets}
         commits = {"replaced": list(replaced), "removed": list(removed), "foreign": list(foreign)}
         return await self._propose_following_step("TARGET_REBUILT", queue, base=base, **move, **commits)
@@ -777,9 +875,10 @@ class Board:
     # there that a step acts on, as {id: time in milliseconds}. A step is refused if one of them was acted on before.
 
     async def set_delivery(self, delivery: Delivery | None, *, idem_key: str | None = None) -> Outcome:
-        """Have accepted work delivered as pull requests, or with None merged by SWOOSH.
+        """Set how accepted work is delivered: as pull requests at the forge that ``delivery`` names, or merged by
+        SWOOSH itself if ``delivery`` is None.
 
-        Only an operator can change or remove a delivery that is set.
+        Once a delivery is set, only an operator can change or remove it.
         """
         rule = (
             {"forge": delivery.forge, "reopens": delivery.reopens, **_omit_empty_inputs(stacks=delivery.stacks)}
@@ -800,9 +899,11 @@ class Board:
         altered: bool = False,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Record the task's pull request, and the submission that it has. The task keeps its state.
+        """Record the task's pull request, and the submitted ``commit`` that the pull request contains.
 
-        ``content`` and ``altered`` are as in ``PullRequest``, and need statechart 6.
+        The task's state does not change.
+
+        ``content`` and ``altered`` have the same meaning as in ``PullRequest``, and need statechart version 6.
         """
         pull = {"number": number, "url": url, "commit": commit, **_omit_empty_inputs(closed=closed, altered=altered)}
         if content:
@@ -821,9 +922,9 @@ class Board:
         comments: Sequence[LineComment] = (),
         idem_key: str | None = None,
     ) -> Outcome:
-        """Reject the accepted commit because of review comments or a failed check on its pull request.
+        """Reject a task's accepted commit because of review comments or a failed check on its pull request.
 
-        That counts as a failed attempt.
+        The rejection counts as a failed attempt.
         """
         review = {"by": by, "reason": reason, "comments": _structs_to_inputs(comments), "events": dict(events)}
         return await self._propose_step("TASK_CHANGES_REQUESTED", idem_key, task=task, commit=commit, **review)
@@ -837,11 +938,16 @@ class Board:
         )
 
     async def merged_at_forge(self, task: str, number: int, merged: str, *, idem_key: str | None = None) -> Outcome:
-        """Report that the pull request was merged while its submission was no longer the task's accepted one."""
+        """Report that the forge has merged the task's pull request, although the submission in that pull request
+        was no longer the task's accepted submission.
+        """
         return await self._propose_step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
 
     async def merge_missed(self, task: str, number: int, reason: str, *, idem_key: str | None = None) -> Outcome:
-        """Report that the pull request was merged, and that the base branch lacks its change. It needs statechart 6."""
+        """Report that the task's pull request was merged, but that the base branch does not contain the task's change.
+
+        This needs statechart version 6.
+        """
         return await self._propose_step("TASK_MERGE_MISSED", idem_key, task=task, number=number, reason=reason)
 
     async def steer(
@@ -855,9 +961,11 @@ class Board:
         state: str | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Do what a person has asked for at the forge. ``action`` is a value of ``SteeringAction``.
+        """Apply to a task the command that the person ``by`` has given at the forge.
 
-        With ``state``, only while the task is in that state.
+        ``action`` is a value of ``SteeringAction``.
+
+        If ``state`` is given, the command applies only while the task is in that state.
         """
         command = {
             "action": action,
@@ -871,10 +979,11 @@ class Board:
     async def _propose_with_statement(
         self, transition: str, idem_key: str | None, statement: bytes, inputs: dict[str, Any]
     ) -> Outcome:
-        """Propose a transition with a signed statement for the receipt.
+        """Propose a transition whose inputs include the signature of ``statement``, which later goes into the merge's
+        receipt.
 
-        Send it again without the signature if it is refused, because statecharts before 5 accept none, or because it
-        repeats a proposal that was first sent without one.
+        Propose it again without that signature if the cluster refuses the inputs or the idempotency key. Statecharts
+        before version 5 accept no such signature, and the same proposal may have been sent without it before.
         """
         outcome = await self._propose_step(
             transition, idem_key, **inputs, signature=self.client.sign_statement(statement)

@@ -32,10 +32,10 @@ CONNECT_TIMEOUT_SECONDS = 2.0
 _REDIRECT_TO_GET_STATUSES = (301, 302, 303)
 _X509_NOT_VALID_NOW, _X509_OTHER_NAME = (9, 10), (62, 64)
 """OpenSSL's codes for a certificate that is not yet valid or has expired, and for one of another host or address."""
-left_to_parent: list[object] = []
-"""Keeps the connections and loops from before a fork alive.
+objects_inherited_from_parent: list[object] = []
+"""Keeps references to the connections and event loops that a forked process has inherited.
 
-Releasing them here would disturb the parent, which still uses them.
+Releasing them in the child would disturb the parent process, which still uses them.
 """
 
 
@@ -68,15 +68,15 @@ class HttpReply(NamedTuple):
 
 
 class RequestNotSent(Exception):
-    """No byte of the request reached a server."""
+    """Reports that no byte of a request reached a server."""
 
 
 class ResponseLost(Exception):
-    """The request may have reached a server, but no response arrived."""
+    """Reports that a request may have reached a server, but that no response arrived."""
 
 
 class StreamRefused(ResponseLost):
-    """The server responded to a request for a stream with a status other than 200."""
+    """Reports that a server responded to a request for an event stream with a status other than 200."""
 
     def __init__(self, url: str, reply: HttpReply) -> None:
         super().__init__(f"{url}: HTTP {reply.status}")
@@ -96,9 +96,10 @@ class Transport(Protocol):
         ...
 
     def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
-        """Yield the lines of a streaming response, without line endings.
+        """Send a GET request to ``url``, and yield the lines of the streaming response without their line endings.
 
-        Raise ``RequestNotSent`` or ``ResponseLost`` on failure, the latter also after ``idle`` seconds without data.
+        Raise ``RequestNotSent`` or ``ResponseLost`` on failure. Also raise ``ResponseLost`` after ``idle`` seconds
+        without data.
         """
         ...
 
@@ -130,18 +131,21 @@ class SystemClientEntropy:
 
 def describe_request_error(error: Exception) -> str:
     """Describe why a request got no response, without quoting any data that was received."""
-    return "the answer broke off, or is not HTTP" if may_quote_response(error) else str(error)
+    return "the answer broke off, or is not HTTP" if may_error_quote_response(error) else str(error)
 
 
-def may_quote_response(error: Exception) -> bool:
-    """Return whether this aiohttp error quotes an unreadable response, which may contain a secret such as a cookie."""
+def may_error_quote_response(error: Exception) -> bool:
+    """Return whether the message of the aiohttp ``error`` may quote an unreadable response.
+
+    Such a message must not be shown, because it may contain a secret such as a cookie.
+    """
     import aiohttp
 
     return type(error) in (aiohttp.ClientResponseError, aiohttp.ClientPayloadError)
 
 
 def describe_certificate_error(error: aiohttp.ClientConnectorCertificateError) -> str:
-    """Say that the server's certificate is not trusted, and why."""
+    """Return a message saying that the server's certificate is not trusted, and why."""
     why = getattr(error.certificate_error, "verify_message", None) or "it cannot be verified"
     return f"its certificate is not trusted: {why.removesuffix('.')}"
 
@@ -180,7 +184,7 @@ def translate_aiohttp_errors(url: str) -> Iterator[None]:
         raise RequestNotSent(f"{error} is not a URL") from error
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
         raise ResponseLost(f"{url}: {describe_request_error(error) or type(error).__name__}") from (
-            None if may_quote_response(error) else error
+            None if may_error_quote_response(error) else error
         )
 
 
@@ -190,10 +194,10 @@ def build_http_reply(answer: aiohttp.ClientResponse, body: bytes) -> HttpReply:
 
 
 class _DaemonThreadDnsLookup:
-    """Resolves host names in daemon threads that nobody waits for.
+    """Resolves host names in daemon threads, so that a slow lookup cannot delay the program's exit.
 
-    A resolver may hang for half a minute, and ``asyncio.run`` does not return before the threads of its own loop have
-    ended.
+    A DNS lookup may hang for half a minute, and ``asyncio.run`` would wait for a lookup that runs in the event loop's
+    own threads.
     """
 
     def getaddrinfo(self, *asked: Any, **options: Any) -> asyncio.Future[Any]:
@@ -240,9 +244,9 @@ def _build_connector() -> aiohttp.TCPConnector:
 
 
 def _select_tls_verification(url: str, usual: ssl.SSLContext | bool = True) -> tuple[str, ssl.SSLContext | bool]:
-    """Return the URL without its pin, and the TLS setting for aiohttp.
+    """Return ``url`` without its key pin, and the TLS setting that aiohttp should use for it.
 
-    If the URL has a pin, the server is verified by that.
+    If the URL has a pin, the setting verifies the server's key against the pin. Otherwise the setting is ``usual``.
     """
     pin = pins.extract_pin(url)
     return pins.strip_pin(url), usual if pin is None else pins.build_pinned_ssl_context(pin)
@@ -251,8 +255,8 @@ def _select_tls_verification(url: str, usual: ssl.SSLContext | bool = True) -> t
 class HttpTransport:
     """Sends requests through one pooled aiohttp session per process, which is opened with the first request.
 
-    It trusts the certificate authorities in ``ca_file``, or else those of the system or of SSL_CERT_FILE. It raises
-    OSError if that file cannot be read.
+    The transport trusts the certificate authorities in ``ca_file``. Without ``ca_file``, it trusts those of the system
+    or of SSL_CERT_FILE. The constructor raises OSError if ``ca_file`` cannot be read.
     """
 
     def __init__(self, *, bearer: str | None = None, ca_file: str | os.PathLike[str] | None = None) -> None:
@@ -300,13 +304,13 @@ class HttpTransport:
         responses.
         """
         if self._process != os.getpid():
-            left_to_parent.extend((self._session, self._sessions))
+            objects_inherited_from_parent.extend((self._session, self._sessions))
             self._process, self._session, self._sessions = os.getpid(), None, None
 
     async def _ensure_session(self) -> aiohttp.ClientSession:
-        """Return the session of the running loop, and open one if needed.
+        """Return the aiohttp session of the running event loop, and open a session if there is none.
 
-        ``asyncio.run`` closes it when it ends its generators.
+        The session lives in an async generator, so that ``asyncio.run`` closes it when the loop ends.
         """
         self._detach_session_after_fork()
         if self._session is None or self._session.closed:

@@ -1,7 +1,7 @@
 """Starts a project: its statechart is confirmed, and then a license opens the gate for all work (Brief §4, §6).
 
-license.py holds the guards of that gate; this file holds what the project stores. A project is granted once. Later
-changes of the license affect only the license region.
+license.py has the guards that check the license, and this file has what the project stores about it. A project's boot
+is granted a license only once. Later changes of the license affect only the region ``license``.
 """
 
 from __future__ import annotations
@@ -44,7 +44,9 @@ def configure(c: Context) -> Mapping[str, Any]:
 
 @effect
 def grant_license(c: Context) -> Mapping[str, Any]:
-    """Record the license fact: in boot for good, and in the license region until the license is renewed."""
+    """Record the license fact in two regions: permanently in ``boot``, and in ``license`` until the license is
+    renewed.
+    """
     fact = c.registry.fact("license", c.registry.cluster_id)
     assert fact is not None, "license_active saw it"
     until = min(said(fact, facts.LicenseFact).valid_until, limits.HLC_MS_MAX)

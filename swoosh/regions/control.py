@@ -1,7 +1,8 @@
 """Puts a project on hold while an operator has paused it, or while its council lacks a quorum (Brief §4).
 
-Each is a separate hold. A hold closes gates over other regions and changes none of their phases, so there is no earlier
-phase to restore. Only the region that sets a hold can lift it, and other holds stay in force.
+The pause and the lost quorum are separate holds. A hold blocks the transitions of other regions without changing their
+phases, so there is no earlier phase to restore afterwards. Only the region that sets a hold can lift it, and other
+holds stay in force.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ def elected_council_below_quorum(c: Context) -> Verdict:
     or if the cluster formed the council without an election."""
     if c.regions.council.formation is not None:
         return refused("the cluster formed this council from whoever was there; its work waits until somebody is")
-    seated, present = len(c.regions.council.members), _list_presence_facts(c)
+    seated, present = len(c.regions.council.members), _list_presence_fact_digests(c)
     if seated == 0:
         return refused("the project has no council yet, so it cannot lose its quorum")
     if len(present) >= quorum.majority(seated):
@@ -36,7 +37,7 @@ def quorate_or_formed(c: Context) -> Verdict:
     the council without an election."""
     if c.regions.council.formation is not None:
         return passed("the cluster formed this council, which needs no majority to go on")
-    seated, present = len(c.regions.council.members), _list_presence_facts(c)
+    seated, present = len(c.regions.council.members), _list_presence_fact_digests(c)
     if seated == 0:
         return refused("the project has no council; elect one first")
     if len(present) < quorum.majority(seated):
@@ -58,12 +59,12 @@ def leave_recovery(c: Context) -> Mapping[str, Any]:
 
 @effect
 def record_pause(c: Context) -> Mapping[str, Any]:
-    """Record who set or lifted the hold, why, and when."""
+    """Record who has paused or resumed the project, why, and when."""
     return {"pause": replace(c.regions.pause, reason=c.inputs.reason, by=c.signer, since_hlc=c.hlc)}
 
 
-def _list_presence_facts(c: Context) -> tuple[str, ...]:
-    """Return the digest of a fresh fact for each member that is present and not revoked."""
+def _list_presence_fact_digests(c: Context) -> tuple[str, ...]:
+    """Return the digest of the unexpired ``agent`` fact of each council member that is present and not revoked."""
     found = [
         c.fresh("agent", each.principal) for each in c.regions.council.members if not is_revoked(c, each.principal)
     ]
@@ -71,4 +72,4 @@ def _list_presence_facts(c: Context) -> tuple[str, ...]:
 
 
 def _describe_presence(c: Context) -> str:
-    return f"{len(_list_presence_facts(c))} of {len(c.regions.council.members)} seated members are present"
+    return f"{len(_list_presence_fact_digests(c))} of {len(c.regions.council.members)} seated members are present"

@@ -1,14 +1,14 @@
 """Elects the council, whose members are the agents that work on a project (Brief §4, §6, §11).
 
-An election fixes roles, electorate and threshold. Agents claim open roles, and electors sign the exact set of claims;
-after that the claimants become members. Two nodes that saw different claims cannot both get a quorum, so there are
-never two councils. Removing a member starts a new election, so old votes never count again. Claims and votes of a
-revoked identity do not count.
+An election fixes the roles, the electors and the number of votes needed. Agents claim open roles, and electors sign the
+exact set of claims. The claimants then become members. Two nodes that saw different claims cannot both get a quorum, so
+there are never two councils. Removing a member starts a new election, so old votes never count again. Claims and votes
+of a revoked identity do not count.
 
-Where the cluster forms the council, agents are asked and nodes vote by themselves. So an agent that people took a role
-from cannot claim it there again, until a re-election or new rules.
+If the cluster forms the council, the nodes invite agents and vote without a person. An agent from which people have
+taken a role therefore cannot claim that role again until there is a re-election or new election rules.
 
-The tools belong to the project's work and not to the members, so an election leaves them as they are.
+The pinned tools belong to the project's work and not to the members, so an election leaves them as they are.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
 from swoosh import facts, limits, pins, quorum, windows
-from swoosh.board_council import Attendance
+from swoosh.board_council import SeatAttendance
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.council_description import describe_council
 from swoosh.guards import has_role, holds, is_revoked, said, signed_by_operator
@@ -41,7 +41,16 @@ from swoosh.inputs import (
 from swoosh.outcome import Code, Refused
 from swoosh.principal import normalise
 from swoosh.settings import TASKS_ON_BOARD
-from swoosh.state import PHASE_MS, BoardRule, Certificate, CertifiedVote, Claim, Council, Identity, Member
+from swoosh.state import (
+    DEFAULT_PHASE_DURATION_MS,
+    BoardRule,
+    Certificate,
+    CertifiedVote,
+    Claim,
+    Council,
+    Identity,
+    Member,
+)
 
 ELECTORS_MIN = 3  # fewer cannot outvote one that is wrong; a one-node cluster has only one
 
@@ -90,13 +99,13 @@ class Ballot(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 Ballots = Annotated[tuple[Ballot, ...], Meta(max_length=limits.ELECTORS_MAX)]
 
 
-def _check_ballots(ballots: tuple[Ballot, ...]) -> None:
+def _check_voters_distinct(ballots: tuple[Ballot, ...]) -> None:
     check_distinct("votes", tuple(normalise(ballot.voter) for ballot in ballots))
 
 
 @inputs
 class QuorumCertificate(Inputs, frozen=True):
-    """Holds the votes for exactly the current set of claims."""
+    """Holds the electors' votes that certify exactly the current set of role claims as the council."""
 
     election: Count
     member_set_hash: str
@@ -105,12 +114,15 @@ class QuorumCertificate(Inputs, frozen=True):
 
     def __post_init__(self) -> None:
         check_hashes("member_set_hash", self.member_set_hash)
-        _check_ballots(self.votes)
+        _check_voters_distinct(self.votes)
 
 
 @inputs
 class Ejection(Inputs, frozen=True):
-    """Names the role whose member is removed. That needs votes on the current member set, unless an operator signs."""
+    """Names the role whose member is removed from the council.
+
+    The removal needs the electors' votes on the current member set, unless an operator signs.
+    """
 
     role: str
     reason: Text
@@ -120,13 +132,16 @@ class Ejection(Inputs, frozen=True):
 
     def __post_init__(self) -> None:
         check_names("role", self.role)
-        _check_ballots(self.votes)
+        _check_voters_distinct(self.votes)
 
 
 @inputs
 class ReelectionCall(Inputs, frozen=True):
-    """Says why all members are removed. That needs votes on the current member set, which may be empty, unless an
-    operator signs. With ``end_formation``, the cluster no longer offers the roles or votes by itself."""
+    """Says why all members of the council are removed.
+
+    The removal needs the electors' votes on the current member set, which may be empty, unless an operator signs. With
+    ``end_formation``, the cluster stops offering the roles to agents and voting by itself.
+    """
 
     reason: Text
     election: Count = 0
@@ -135,7 +150,7 @@ class ReelectionCall(Inputs, frozen=True):
     end_formation: bool = False
 
     def __post_init__(self) -> None:
-        _check_ballots(self.votes)
+        _check_voters_distinct(self.votes)
 
 
 @inputs
@@ -227,7 +242,7 @@ def claim_owner_or_operator(c: Context) -> Verdict:
 def quorum_certificate(c: Context) -> Verdict:
     """Reads claims, election, electorate and verified votes; refuses unless a quorum voted for exactly these claims."""
     council, sent, claims = c.regions.council, c.inputs, _get_valid_claims(c)
-    held = _hash_members(_list_members(claims))
+    held = _hash_members(_convert_claims_to_members(claims))
     electors = _list_valid_voters(c)
     faults = [f"the role {role} is not claimed yet" for role in council.planned_roles if role not in claims]
     if sent.election != council.election:
@@ -247,10 +262,11 @@ def quorum_certificate(c: Context) -> Verdict:
 
 @effect
 def begin_election_v3(c: Context) -> Mapping[str, Any]:
-    """Start a new election with the given rules. Earlier removals end, unless a node repeats the rules by itself. If a
-    node only replaces electors that have left the cluster, the election goes on with its claims.
+    """Start a new election of the council with the given roles, electors and threshold.
 
-    A project's first election chooses the board if the setting council_tasks says so.
+    Agents from which people have taken a role may claim it again, unless a node signs this step by itself. If a node
+    only replaces electors that have left the cluster, the running election continues with its claims. In a project's
+    first election, the council is set to work on the task board if the setting council_tasks says so.
     """
     held, sent, known = c.regions.council, c.inputs, c.registry.cluster.identities.entries
     if held.phase == "PLAN_ROLES" and c.registry.setting("council_tasks") == TASKS_ON_BOARD:
@@ -274,9 +290,11 @@ def claim_role(c: Context) -> Mapping[str, Any]:
 
 @effect
 def free_role(c: Context) -> Mapping[str, Any]:
-    """Open the role again. If an operator takes it from its claimant, remember that.
+    """Remove the claim, so that the role is open again.
 
-    The number of releases distinguishes a later claim from a repeated one.
+    If an operator takes the role from its claimant, record that removal.
+
+    The role's count of releases increases, which distinguishes a later claim from a repeated request.
     """
     council, role = c.regions.council, c.inputs.role
     claim = council.claims[role]
@@ -286,14 +304,14 @@ def free_role(c: Context) -> Mapping[str, Any]:
         releases={**council.releases, role: council.releases.get(role, 0) + 1},
     )
     taken = () if claim.principal == c.principal else (Member(role, claim.agent, claim.principal),)
-    return {"council": _record_removals(released, council, taken)}
+    return {"council": _record_removed_members(released, council, taken)}
 
 
 @effect
 def seat_members(c: Context) -> Mapping[str, Any]:
     """Make the certified claimants members, and store the votes that counted in the certificate."""
     council, electors = c.regions.council, _list_valid_voters(c)
-    members = _list_members(_get_valid_claims(c))
+    members = _convert_claims_to_members(_get_valid_claims(c))
     signatures = {normalise(ballot.voter): ballot.signature for ballot in c.inputs.votes}
     certificate = Certificate(
         election=council.election,
@@ -357,7 +375,7 @@ def tools_pinned_or_unneeded(c: Context) -> Verdict:
 
 @effect
 def pin_tools(c: Context) -> Mapping[str, Any]:
-    """Record the pins, and the content that the council is ready for."""
+    """Record the council's tool pins, and the hash of the content that the council is ready for."""
     return {"council": replace(c.regions.council, tool_pins=c.inputs.pins, basis=c.inputs.content_hash)}
 
 
@@ -392,11 +410,13 @@ def operator_or_quorum(c: Context) -> Verdict:
 
 @effect
 def unseat_member_v2(c: Context) -> Mapping[str, Any]:
-    """Remove one member, and remember that. The others keep their roles as claims, which the new election must certify
-    again."""
+    """Remove one member from the council, record the removal, and begin a new election.
+
+    The other members keep their roles as claims, which the new election must certify again.
+    """
     council, role = c.regions.council, c.inputs.role
     taken = tuple(each for each in council.members if each.role == role)
-    return {"council": _record_removals(_begin_election_for(council, role), council, taken)}
+    return {"council": _record_removed_members(_begin_replacement_election(council, role), council, taken)}
 
 
 @effect
@@ -408,7 +428,7 @@ def clear_council_v2(c: Context) -> Mapping[str, Any]:
 
 # --- councils on the board --------------------------------------------------------------------------------------------
 
-PhaseDuration = Annotated[int, Meta(ge=1_000, le=limits.DURATION_MS_MAX)]
+PhaseDurationMs = Annotated[int, Meta(ge=1_000, le=limits.DURATION_MS_MAX)]
 
 
 @inputs
@@ -418,8 +438,8 @@ class BoardChoice(Inputs, frozen=True):
 
     on_board: bool = True
     brief_owner: Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)] = ""
-    work_ms: PhaseDuration = PHASE_MS
-    review_ms: PhaseDuration = PHASE_MS
+    work_ms: PhaseDurationMs = DEFAULT_PHASE_DURATION_MS
+    review_ms: PhaseDurationMs = DEFAULT_PHASE_DURATION_MS
 
 
 @guard
@@ -437,7 +457,10 @@ def board_choice_sound(c: Context) -> Verdict:
 
 @effect
 def set_board_rule(c: Context) -> Mapping[str, Any]:
-    """Record the choice. The tasks of the board stay as they are."""
+    """Record whether the council works on the task board, with the owner of the brief and the time limits.
+
+    The tasks of the board stay as they are.
+    """
     sent = c.inputs
     rule = BoardRule(sent.brief_owner, sent.work_ms, sent.review_ms) if sent.on_board else UNSET
     return {"council": replace(c.regions.council, board=rule)}
@@ -463,18 +486,21 @@ def seat_vacant(c: Context) -> Verdict:
         return refused(
             f"the council has no role {role}; its roles are {', '.join(list_claimable_roles(c.regions.council))}"
         )
-    if own := council.seat_of(c.principal):
+    if own := council.find_member_seat(c.principal):
         return refused(f"{c.principal} is seated as {own.role}; an agent can have one role")
-    if seat.attendance not in (Attendance.OPEN, Attendance.ABSENT):
+    if seat.attendance not in (SeatAttendance.OPEN, SeatAttendance.ABSENT):
         return refused(f"{seat.agent} is seated as {role}, and is present; wait until it has left")
     return passed(f"{seat.agent} is absent" if seat.is_certified else f"{role} is open")
 
 
 @effect
 def claim_seat(c: Context) -> Mapping[str, Any]:
-    """Begin an election with this claim and those of the other members. The absent member may claim a role again."""
+    """Begin an election in which the signer claims the vacant role, and the other members claim their current roles.
+
+    An absent member who is replaced may claim a role again later.
+    """
     council, sent = c.regions.council, c.inputs
-    election = _begin_election_for(council, sent.role)
+    election = _begin_replacement_election(council, sent.role)
     claims = {**election.claims, sent.role: Claim(sent.agent, c.principal)}
     return {"council": replace(election, claims=claims, removed=council.removed)}
 
@@ -486,8 +512,11 @@ IdentityLookup = Callable[[str], Identity | None]
 
 
 class CouncilPoll(NamedTuple):
-    """Describes what electors may vote on now: a motion about exactly these members of this election. ``lacking`` lists
-    the roles that must be claimed before a vote can seat the council."""
+    """Describes a motion on which a council's electors may vote now, with the election and the exact set of members
+    that the votes must name.
+
+    ``lacking`` lists the roles that must still be claimed before a vote can seat the council.
+    """
 
     project: str
     motion: str
@@ -500,7 +529,9 @@ class CouncilPoll(NamedTuple):
     lacking: tuple[str, ...]
 
     def objection(self, vote: quorum.SubmittedVote) -> Refused | None:
-        """Say why a vote does not count here, even with a valid signature. Return None if it counts."""
+        """Return a refusal if ``vote`` does not count in this poll, even with a valid signature, because its voter,
+        election or member set is wrong. Return None if the vote counts.
+        """
         voter = normalise(vote.voter)
         if voter not in self.electors:
             reason = f"{voter[:120]} cannot vote in election {self.election}"
@@ -515,10 +546,10 @@ class CouncilPoll(NamedTuple):
         return Refused(Code.STALE_STATE, (reason,), self.project, self.transition)
 
 
-def build_poll(project: str, council: Council, motion: str, known: IdentityLookup) -> CouncilPoll | Refused:
-    """Describe the motion on which electors may vote now, or return why they cannot vote.
+def build_council_poll(project: str, council: Council, motion: str, known: IdentityLookup) -> CouncilPoll | Refused:
+    """Return the poll in which a council's electors may vote on ``motion`` now, or a refusal that says why they cannot.
 
-    This states what the guards will require, and does not check a certificate.
+    The poll states what the guards will require of the votes. This function checks no votes itself.
     """
     lacking: tuple[str, ...] = ()
     if motion == quorum.APPROVE_MOTION:
@@ -528,7 +559,7 @@ def build_poll(project: str, council: Council, motion: str, known: IdentityLooku
                 "there is no open election: the council is already elected, or its roles and electors are not set yet",
             )
         transition, claims = "COUNCIL_QUORUM_CERT", _drop_revoked_claims(council.claims, known)
-        members = _list_members(claims)
+        members = _convert_claims_to_members(claims)
         lacking = tuple(role for role in council.planned_roles if role not in claims)
     elif motion == quorum.REELECT_MOTION:
         transition, members = "COUNCIL_REELECTION_CALLED", council.members
@@ -560,7 +591,9 @@ def list_claimable_roles(council: Council) -> tuple[str, ...]:
 
 
 def is_vote_already_certified(council: Council, vote: quorum.SubmittedVote) -> bool:
-    """Say whether the vote is for the same member set that this election has already certified."""
+    """Return whether ``vote`` approves the same election and set of members that the council's quorum certificate
+    has already certified.
+    """
     held = council.certificate
     if held is None or vote.vote != quorum.APPROVE_MOTION:
         return False
@@ -575,8 +608,9 @@ def _refuse_poll(project: str, reason: str) -> Refused:
 
 
 def _begin_next_election(council: Council) -> Council:
-    """Return the council at the start of another election. It has the same rules and tools, and no members or
-    claims."""
+    """Return ``council`` as it is at the start of its next election: with the same roles, electors and tools, and
+    without members or claims.
+    """
     return Council(
         phase=council.phase,
         planned_roles=council.planned_roles,
@@ -590,15 +624,20 @@ def _begin_next_election(council: Council) -> Council:
     )
 
 
-def _begin_election_for(council: Council, role: str) -> Council:
-    """Return the council at the start of an election in which all members but the one in ``role`` have their claims."""
+def _begin_replacement_election(council: Council, role: str) -> Council:
+    """Return ``council`` as it is at the start of an election that replaces the member in ``role``.
+
+    All other members keep their roles as claims.
+    """
     others = tuple(each for each in council.members if each.role != role)
     claims = {each.role: Claim(each.agent, each.principal) for each in others}
     return replace(_begin_next_election(council), claims=claims, continuing=others if council.board else UNSET)
 
 
-def _record_removals(council: Council, before: Council, taken: tuple[Member, ...]) -> Council:
-    """Return ``council`` with the latest removals: those that ``before`` has, and the ``taken`` members."""
+def _record_removed_members(council: Council, before: Council, taken: tuple[Member, ...]) -> Council:
+    """Return a copy of ``council`` whose list of removed members has the entries of ``before``, followed by the
+    members in ``taken``. The oldest entries are dropped if there are too many.
+    """
     removed = (*(before.removed or ()), *taken)[-limits.REMOVALS_KEPT :]
     return replace(council, removed=removed or UNSET)
 
@@ -608,13 +647,15 @@ def _get_valid_claims(c: Context) -> dict[str, Claim]:
 
 
 def _drop_revoked_claims(claims: Mapping[str, Claim], known: IdentityLookup) -> dict[str, Claim]:
-    """Return the claims that are not by a revoked identity. An unregistered claimant counts, since a node reported
-    it."""
+    """Return the role claims whose claimants are not revoked.
+
+    A claimant that is not registered is kept, because it is an agent without a key that a node has reported.
+    """
     holders = {role: known(claim.principal) for role, claim in claims.items()}
     return {role: claims[role] for role, holder in holders.items() if holder is None or not holder.revoked}
 
 
-def _list_members(claims: Mapping[str, Claim]) -> tuple[Member, ...]:
+def _convert_claims_to_members(claims: Mapping[str, Claim]) -> tuple[Member, ...]:
     return tuple(Member(role, claim.agent, claim.principal) for role, claim in sorted(claims.items()))
 
 

@@ -1,10 +1,11 @@
-"""Runs the cycle PLAN → WORK → REVIEW → REVERB → PLAN of a council that works on the board.
+"""Runs the cycle PLAN → WORK → REVIEW → REVERB → PLAN of a council that works on the task board.
 
-Its plan names tasks of the board, and the board's own steps do the work. These steps only say when tasks may begin,
-and when approved work is accepted. None of them takes a task from its agent or discards a result, so whatever is
-unfinished at the end of a cycle joins a later plan.
+The council's plan names tasks of the board, and the board's own transitions do the work. The transitions here only
+decide when tasks may begin, and when approved work is accepted. None of them takes a task from its agent or discards a
+result, so any task that is unfinished at the end of a cycle joins a later plan.
 
-A phase may end once it waits for nothing that is sure to happen, or at its deadline. A driver may wait for longer.
+A phase may end at its deadline, or as soon as it no longer waits for anything that is certain to happen. The driver
+that proposes the transitions may choose to wait longer.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from swoosh import budgets, limits, windows
-from swoosh.board_council import BoardCouncil, end_cycle, is_planning, is_running
+from swoosh.board_council import BoardCouncil, is_goal_being_planned, is_task_running, record_cycle_result
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.council_description import describe_council
 from swoosh.hashing import digest
@@ -24,7 +25,7 @@ from swoosh.hlc import format_timestamp
 from swoosh.inputs import Address, Agreement, Count, Inputs, Word, check_distinct
 from swoosh.state import BoardPlan, BoardRule, BoardTask, CycleOutcome, Execution, Plan, SlurpSubmission
 
-_NO_CYCLE = "the project has no cycle on the board; `swoosh projects` shows what it waits for"
+_NO_CYCLE_REASON = "the project has no cycle on the board; `swoosh projects` shows what it waits for"
 
 
 @guard
@@ -61,7 +62,7 @@ class CyclePlan(Agreement, frozen=True):
 @guard
 def setup_passed(c: Context) -> Verdict:
     """Reads the last trial run and the board's setup command; refuses unless that command has passed."""
-    council = _describe(c)
+    council = _describe_board_council(c)
     if council is None or not council.has_passed_trial(c.regions.tasks.rules):
         return refused("the setup has not passed a trial run; record one with ENVIRONMENT_TRIAL_RECORDED")
     return passed("the setup has passed its trial run")
@@ -71,28 +72,31 @@ def setup_passed(c: Context) -> Verdict:
 def tasks_plannable(c: Context) -> Verdict:
     """Reads the board and the members; refuses a plan for another cycle, one with a task that cannot begin, and one
     that has room for a running or submitted task but leaves it out. A plan without tasks only submits late merges."""
-    council, tasks, named = _describe(c), c.regions.tasks.entries, c.inputs.tasks
+    council, tasks, named = _describe_board_council(c), c.regions.tasks.entries, c.inputs.tasks
     if council is None:
-        return refused(_NO_CYCLE)
+        return refused(_NO_CYCLE_REASON)
     if c.inputs.cycle != council.cycle:
         return refused(f"the plan is for cycle {c.inputs.cycle}, but this is cycle {council.cycle}")
-    if unfit := [name for name in named if name not in tasks or not council.can_plan(tasks[name], tasks)]:
+    if unfit := [name for name in named if name not in tasks or not council.can_include_in_plan(tasks[name], tasks)]:
         return refused(f"task {unfit[0]} is not running or submitted, and no member can begin it; leave it out")
-    left_out = {name for name, _ in tasks.iter_matching(_is_begun)}.difference(named)
+    left_out = {name for name, _ in tasks.iter_matching(_is_task_claimed_or_submitted)}.difference(named)
     if left_out and len(named) < limits.PLANNED_TASKS_MAX:
         return refused(f"task {min(left_out)} is running or submitted; name it too")
-    if not named and not council.list_unsubmitted(tasks):
+    if not named and not council.list_unsubmitted_work(tasks):
         return refused("the plan has no tasks, and nothing is left to submit; wait until a task can begin")
     return passed(f"{len(named)} tasks are running or submitted, or can begin")
 
 
-def _is_begun(task: BoardTask) -> bool:
-    return task.state in ("CLAIMED", "DONE") and not is_planning(task)
+def _is_task_claimed_or_submitted(task: BoardTask) -> bool:
+    return task.state in ("CLAIMED", "DONE") and not is_goal_being_planned(task)
 
 
 @effect
 def lock_cycle_plan(c: Context) -> Mapping[str, Any]:
-    """Record the plan with its pins. Work that the last cycle has accepted but not submitted becomes this one's."""
+    """Record the cycle's plan, with the hashes of the content, members and environment that it is based on.
+
+    Work that the previous cycle has accepted but not submitted becomes part of this cycle.
+    """
     sent, ended = c.inputs, c.regions.results.ended
     plan = Plan(
         plan_hash=digest("cycle", {"cycle": sent.cycle, "tasks": sorted(sent.tasks)}),
@@ -100,10 +104,10 @@ def lock_cycle_plan(c: Context) -> Mapping[str, Any]:
         member_set_hash=sent.member_set_hash,
         environment_hash=sent.environment_hash,
         window_id=c.window_id,
-        deadline_ms=c.now_ms + _get_rule(c).work_ms,
+        deadline_ms=c.now_ms + _get_board_rule(c).work_ms,
         board=BoardPlan(sent.tasks, c.now_ms, accepted=ended[-1].pending if ended else ()),
     )
-    return {"execution": _enter_window(c, plan)}
+    return {"execution": _enter_window_with_plan(c, plan)}
 
 
 # --- work -------------------------------------------------------------------------------------------------------------
@@ -113,22 +117,26 @@ def lock_cycle_plan(c: Context) -> Mapping[str, Any]:
 def work_over(c: Context) -> Verdict:
     """Reads the plan's tasks, the members and the time; refuses before the deadline while a task is running, or an
     available member can claim one."""
-    council, tasks = _describe(c), c.regions.tasks.entries
+    council, tasks = _describe_board_council(c), c.regions.tasks.entries
     if council is None:
-        return refused(_NO_CYCLE)
-    may_begin = _may_agents_begin(c)
+        return refused(_NO_CYCLE_REASON)
+    may_begin = _may_agents_start_attempts(c)
     left = [
         name
-        for name, task in council.list_planned(tasks)
-        if is_running(task) or (may_begin and council.is_sure_to_be_claimed(name, task, tasks))
+        for name, task in council.list_planned_tasks(tasks)
+        if is_task_running(task) or (may_begin and council.is_sure_to_be_claimed(name, task, tasks))
     ]
-    return _require_none_left(council, left, "running or can be claimed")
+    return _require_no_tasks_left(council, left, "running or can be claimed")
 
 
 @effect
 def open_cycle_review(c: Context) -> Mapping[str, Any]:
     """Record the window of the review, and its deadline."""
-    return {"execution": _enter_window(c, replace(_get_plan(c), deadline_ms=c.now_ms + _get_rule(c).review_ms))}
+    return {
+        "execution": _enter_window_with_plan(
+            c, replace(_get_locked_plan(c), deadline_ms=c.now_ms + _get_board_rule(c).review_ms)
+        )
+    }
 
 
 # --- review -----------------------------------------------------------------------------------------------------------
@@ -143,7 +151,7 @@ class ApprovedWork(Inputs, frozen=True):
 
 @inputs
 class AcceptedWork(Inputs, frozen=True):
-    """Lists the submissions to accept. A cycle may have none."""
+    """Lists the approved submissions that the council accepts in this cycle. The list may be empty."""
 
     submissions: Annotated[tuple[ApprovedWork, ...], Meta(max_length=limits.PLANNED_TASKS_MAX)] = ()
 
@@ -155,42 +163,48 @@ class AcceptedWork(Inputs, frozen=True):
 def review_over(c: Context) -> Verdict:
     """Reads the plan's submissions, the members and the time; refuses before the deadline while available members can
     decide one."""
-    council, board = _describe(c), c.regions.tasks
+    council, board = _describe_board_council(c), c.regions.tasks
     if council is None:
-        return refused(_NO_CYCLE)
-    planned = council.list_planned(board.entries) if _may_agents_begin(c) else ()
+        return refused(_NO_CYCLE_REASON)
+    planned = council.list_planned_tasks(board.entries) if _may_agents_start_attempts(c) else ()
     left = [name for name, task in planned if council.is_sure_to_be_reviewed(task, board.rules)]
-    return _require_none_left(council, left, "in review by members")
+    return _require_no_tasks_left(council, left, "in review by members")
 
 
 @guard
 def work_approved(c: Context) -> Verdict:
     """Reads the named tasks and their verdicts; refuses a task outside the plan, another commit than the submitted one,
     and a submission that lacks its approvals."""
-    council, board = _describe(c), c.regions.tasks
+    council, board = _describe_board_council(c), c.regions.tasks
     if council is None:
-        return refused(_NO_CYCLE)
-    planned = dict(council.list_planned(board.entries))
+        return refused(_NO_CYCLE_REASON)
+    planned = dict(council.list_planned_tasks(board.entries))
     for each in c.inputs.submissions:
         task = planned.get(each.task)
         if task is None:
             return refused(f"task {each.task} is not in the plan; leave it to a later one")
         if task.state != "DONE" or each.commit != (task.commit or task.evidence):
             return refused(f"task {each.task} is {task.state}, and {each.commit[:80]} does not await its acceptance")
-        if not council.is_approved(task, board.rules):
+        if not council.is_submission_approved(task, board.rules):
             return refused(f"task {each.task} lacks the approvals that it needs; leave it to a later plan")
     return passed(f"{len(c.inputs.submissions)} submissions have the approvals that they need")
 
 
 @effect
 def accept_cycle_work(c: Context) -> Mapping[str, Any]:
-    """Accept the named tasks, which puts them into the merge queue. Mergers get as long as reviewers."""
+    """Accept the named tasks, which puts them into the merge queue.
+
+    The deadline for merging them is as long as the time limit for the review.
+    """
     board, names = c.regions.tasks, [each.task for each in c.inputs.submissions]
     accepted = ((name, replace(board.entries[name], state="ACCEPTED", since_ms=c.now_ms, delay="")) for name in names)
     planned = _get_board_plan(c)
     planned = replace(planned, accepted=tuple(dict.fromkeys((*planned.accepted, *names))))
-    plan = replace(_get_plan(c), board=planned, deadline_ms=c.now_ms + _get_rule(c).review_ms)
-    return {"execution": _enter_window(c, plan), "tasks": replace(board, entries=board.entries.update(accepted))}
+    plan = replace(_get_locked_plan(c), board=planned, deadline_ms=c.now_ms + _get_board_rule(c).review_ms)
+    return {
+        "execution": _enter_window_with_plan(c, plan),
+        "tasks": replace(board, entries=board.entries.update(accepted)),
+    }
 
 
 # --- reverb -----------------------------------------------------------------------------------------------------------
@@ -200,17 +214,19 @@ def accept_cycle_work(c: Context) -> Mapping[str, Any]:
 def merges_over(c: Context) -> Verdict:
     """Reads the accepted tasks and the time; refuses before the deadline while one is not yet merged, delivered,
     delayed or sent back."""
-    council = _describe(c)
+    council = _describe_board_council(c)
     if council is None:
-        return refused(_NO_CYCLE)
-    return _require_none_left(council, council.list_merging(c.regions.tasks.entries), "in the merge queue")
+        return refused(_NO_CYCLE_REASON)
+    return _require_no_tasks_left(
+        council, council.list_tasks_awaiting_merger(c.regions.tasks.entries), "in the merge queue"
+    )
 
 
 @guard
 def work_to_submit(c: Context) -> Verdict:
     """Reads the accepted tasks; refuses unless one was merged or delivered, and no submission names it yet."""
-    council = _describe(c)
-    delivered = council.list_unsubmitted(c.regions.tasks.entries) if council else ()
+    council = _describe_board_council(c)
+    delivered = council.list_unsubmitted_work(c.regions.tasks.entries) if council else ()
     if not delivered:
         return refused("the cycle has nothing new to submit; end it with CYCLE_ENDED")
     return passed(f"{len(delivered)} tasks were merged or delivered")
@@ -219,31 +235,36 @@ def work_to_submit(c: Context) -> Verdict:
 @guard
 def work_submitted(c: Context) -> Verdict:
     """Reads the accepted tasks; refuses while one was merged or delivered, and no submission names it."""
-    council = _describe(c)
-    if delivered := council.list_unsubmitted(c.regions.tasks.entries) if council else ():
+    council = _describe_board_council(c)
+    if delivered := council.list_unsubmitted_work(c.regions.tasks.entries) if council else ():
         return refused(f"no submission names task {delivered[0].task}; propose CYCLE_SUBMITTED first")
     return passed("all that the cycle has delivered is submitted")
 
 
 @effect
 def submit_cycle_work(c: Context) -> Mapping[str, Any]:
-    """Record the commits and pull requests that no submission has named yet. Their list is the artifact."""
-    council, planned = _describe(c), _get_board_plan(c)
+    """Record a submission of the cycle's merged commits and pull requests, including those that no earlier
+    submission has named. The hash of this list is the submission's artifact.
+    """
+    council, planned = _describe_board_council(c), _get_board_plan(c)
     assert council is not None, "council_on_board has seen it"
-    delivered = (*planned.delivered, *council.list_unsubmitted(c.regions.tasks.entries))
-    plan = replace(_get_plan(c), board=replace(planned, delivered=delivered))
+    delivered = (*planned.delivered, *council.list_unsubmitted_work(c.regions.tasks.entries))
+    plan = replace(_get_locked_plan(c), board=replace(planned, delivered=delivered))
     artifact = digest("delivered", [[each.task, each.commit, each.merged, each.pull_request] for each in delivered])
     submission = SlurpSubmission(plan.plan_hash, c.window_id, (artifact,), c.principal)
     submissions = (*c.regions.execution.submissions, submission)[-limits.SUBMISSIONS_KEPT :]
-    return {"execution": replace(_enter_window(c, plan), submissions=submissions)}
+    return {"execution": replace(_enter_window_with_plan(c, plan), submissions=submissions)}
 
 
 @effect
 def complete_cycle(c: Context) -> Mapping[str, Any]:
-    """End the cycle, and record what it has delivered. The active window stays until work begins in another."""
-    history = (*c.regions.execution.history, _get_plan(c).plan_hash)[-limits.HISTORY_KEPT :]
+    """End the council's cycle, and record which work it has delivered.
+
+    The project's active time window stays the same until work begins in another window.
+    """
+    history = (*c.regions.execution.history, _get_locked_plan(c).plan_hash)[-limits.HISTORY_KEPT :]
     execution = replace(c.regions.execution, plan=None, history=history)
-    return {"execution": execution, "results": end_cycle(c.regions, CycleOutcome.COMPLETED, c.now_ms)}
+    return {"execution": execution, "results": record_cycle_result(c.regions, CycleOutcome.COMPLETED, c.now_ms)}
 
 
 # --- another council --------------------------------------------------------------------------------------------------
@@ -252,7 +273,7 @@ def complete_cycle(c: Context) -> Mapping[str, Any]:
 @guard
 def members_replaced(c: Context) -> Verdict:
     """Reads the plan and the members; refuses unless an election has seated other members than the plan's."""
-    council = _describe(c)
+    council = _describe_board_council(c)
     if council is None or not council.has_new_members:
         return refused("no other members were seated since the plan was locked; only an operator can drop it")
     return passed(f"the members {council.member_set_hash} were seated since the plan was locked")
@@ -260,25 +281,27 @@ def members_replaced(c: Context) -> Verdict:
 
 @effect
 def interrupt_cycle(c: Context) -> Mapping[str, Any]:
-    """End the cycle early. Its tasks keep their claims, work and verdicts."""
-    results = end_cycle(c.regions, CycleOutcome.INTERRUPTED, c.now_ms)
+    """End the council's cycle early. The cycle's tasks keep their claims, work and verdicts."""
+    results = record_cycle_result(c.regions, CycleOutcome.INTERRUPTED, c.now_ms)
     return {"execution": replace(c.regions.execution, plan=None), "results": results}
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------
 
 
-def _describe(c: Context) -> BoardCouncil | None:
+def _describe_board_council(c: Context) -> BoardCouncil | None:
     return describe_council(c.regions, c.registry, c.now_ms)
 
 
-def _may_agents_begin(c: Context) -> bool:
+def _may_agents_start_attempts(c: Context) -> bool:
     board = c.regions.tasks
     return not (board.rules.paused or budgets.describe_spent_day_budget(board.rules, board.usage, c.now_ms))
 
 
-def _require_none_left(council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:
-    """Pass if the phase waits for no task or its deadline is past, and otherwise refuse."""
+def _require_no_tasks_left(council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:
+    """Return a passing verdict if ``left``, the tasks that the council's phase still waits for, is empty, or if the
+    phase's deadline has passed. Otherwise return a refusal. ``what`` describes the state of those tasks.
+    """
     if not left:
         return passed(f"no task is {what}")
     if council.is_past_deadline:
@@ -288,23 +311,25 @@ def _require_none_left(council: BoardCouncil, left: Sequence[str], what: str) ->
     )
 
 
-def _enter_window(c: Context, plan: Plan) -> Execution:
-    """Return the execution with this plan, and with the step's window as the active one."""
+def _enter_window_with_plan(c: Context, plan: Plan) -> Execution:
+    """Return the region ``execution`` with ``plan`` as its plan, and with the time window that the proposal names
+    as its active window.
+    """
     beat = windows.beat_index(c.registry)
     return replace(c.regions.execution, plan=plan, active_window_id=c.window_id, beat_index=beat)
 
 
-def _get_rule(c: Context) -> BoardRule:
+def _get_board_rule(c: Context) -> BoardRule:
     assert c.regions.council.board, "council_on_board has seen it"
     return c.regions.council.board
 
 
-def _get_plan(c: Context) -> Plan:
+def _get_locked_plan(c: Context) -> Plan:
     assert c.regions.execution.plan is not None, "WORK, REVIEW and REVERB have a plan"
     return c.regions.execution.plan
 
 
 def _get_board_plan(c: Context) -> BoardPlan:
-    planned = _get_plan(c).board
+    planned = _get_locked_plan(c).board
     assert planned, "a council cannot choose or leave the board while a plan is locked"
     return planned

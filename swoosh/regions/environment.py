@@ -35,7 +35,9 @@ DEFAULT_CAPACITY_POOL = "default"
 
 
 class SagaStep(NamedTuple):
-    """Describes one step of the saga: the states that it may leave, and the one that it enters."""
+    """Describes one step in provisioning or reverting an asset: the states that the asset may be in, the state that
+    it enters, and whether the step sends a request or records a receipt.
+    """
 
     sources: tuple[str, ...]
     target: str
@@ -51,7 +53,7 @@ _SAGA_STEPS_BY_TRANSITION = {
 
 
 class WantedAsset(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Describes one asset to allocate."""
+    """Describes one asset to allocate for a project's environment."""
 
     name: str
     kind: Word
@@ -73,7 +75,10 @@ class Allocation(Inputs, frozen=True):
 
 @inputs
 class AssetStep(Inputs, frozen=True):
-    """Names an effect that is about to be requested. A receiver carries out each ``effect`` only once."""
+    """Names an asset, and the ``effect`` that is about to be requested for it.
+
+    An effect receiver carries out each named effect only once.
+    """
 
     asset: str
     effect: Word
@@ -107,7 +112,9 @@ class EnvironmentBuilt(Inputs, frozen=True):
 
 @inputs
 class TrialReport(Inputs, frozen=True):
-    """Names the setup command that was tried, if the board has one, and says whether it has passed, and its output."""
+    """Reports a trial run of the board's setup command: the command (empty if the board has none), whether it has
+    passed, and its output.
+    """
 
     passed: bool
     setup: OptionalText = ""
@@ -124,7 +131,7 @@ def setup_current(c: Context) -> Verdict:
 
 @effect
 def record_trial(c: Context) -> Mapping[str, Any]:
-    """Record the trial run, with the content that is pinned now."""
+    """Record the trial run of the setup command, with the hash of the content version that is pinned now."""
     sent, content = c.inputs, c.regions.ingestion.content_hash
     return _change_environment(c, trial=Trial(sent.setup, sent.passed, content, c.now_ms, sent.output))
 
@@ -276,8 +283,10 @@ def record_environment(c: Context) -> Mapping[str, Any]:
 
 @effect
 def return_to_service(c: Context) -> Mapping[str, Any]:
-    """Record that the environment is healthy for the given content. An operator's withdrawal ends. Without assets, this
-    gives the environment its hash."""
+    """Record that the environment is healthy for the given content, even if an operator had taken it out of service.
+
+    An environment without assets also gets its hash here.
+    """
     built = c.regions.environment.environment_hash or digest("environment", {})
     changes = {"health": "green", "basis": c.inputs.content_hash, "withdrawn_by": UNSET}
     return _change_environment(c, environment_hash=built, **changes)
@@ -285,29 +294,36 @@ def return_to_service(c: Context) -> Mapping[str, Any]:
 
 @effect
 def take_out_of_service(c: Context) -> Mapping[str, Any]:
-    """Record why the environment is out of service, and the operator if one signed. It is then healthy for no
-    content."""
+    """Record why the environment is out of service, and which operator signed, if any.
+
+    The environment then no longer counts as healthy for any content version.
+    """
     operator = c.signer if signed_by_operator(c) else UNSET
     return _change_environment(c, health=c.inputs.reason, basis="", withdrawn_by=operator)
 
 
 @effect
 def remove_environment(c: Context) -> Mapping[str, Any]:
-    """Remove all assets, and an operator's withdrawal with them. The reason is kept until the next allocation."""
+    """Remove all assets of the environment, and forget that an operator has taken it out of service.
+
+    The reason is kept until the next allocation.
+    """
     return _change_environment(
         c, assets=MerkleMap(), environment_hash="", health=c.inputs.reason, basis="", withdrawn_by=UNSET
     )
 
 
 def _require_matching_receipt(c: Context, asset: Asset) -> Verdict:
-    """Pass if the receipt is for the effect that was requested for this asset, and otherwise refuse."""
+    """Return a passing verdict if the receipt in the inputs is for the effect that was requested for ``asset``, and
+    otherwise a refusal.
+    """
     if c.inputs.effect != asset.effect:
         return refused(f"the receipt is for the effect {c.inputs.effect}, but {asset.effect} was requested")
     return passed(f"the receiver answered effect {asset.effect}")
 
 
 def _require_asset_states(c: Context, states: tuple[str, ...]) -> Verdict:
-    """Pass if every asset is in one of these states, and otherwise refuse."""
+    """Return a passing verdict if every asset of the environment is in one of ``states``, and otherwise a refusal."""
     assets = c.regions.environment.assets
     others = sorted(name for name, asset in assets.items() if asset.state not in states)
     if others:

@@ -17,7 +17,7 @@ from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
 from swoosh import limits, windows
-from swoosh.board_council import end_cycle
+from swoosh.board_council import record_cycle_result
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.council_review import APPROVE, REJECT, CouncilReview
 from swoosh.guards import is_revoked, signed_by_operator
@@ -44,10 +44,10 @@ DurationMs = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
 
 @inputs
 class PlanLock(Agreement, frozen=True):
-    """Gives the plan, the hashes that it is based on, and its tasks as {id: title}.
+    """Gives the plan's hash, the hashes that the plan is based on, and its tasks as {id: title}.
 
-    The time limits of the plan and of each claim are given in beats from the newest one received, and in milliseconds
-    from the time stamp. The one that ends first counts, and 0 means no limit.
+    The plan and each claim can have a time limit in beats, counted from the newest beat received, and a limit in
+    milliseconds, counted from the entry's time stamp. The limit that ends first counts, and 0 means no limit.
     """
 
     plan_hash: str
@@ -129,14 +129,16 @@ def pins_hold(c: Context) -> Verdict:
 
 @effect
 def begin_execution(c: Context) -> Mapping[str, Any]:
-    """Record the first window."""
+    """Record the time window in which the project's execution begins."""
     return {"execution": _enter_window(c)}
 
 
 @effect
 def lock_plan_v2(c: Context) -> Mapping[str, Any]:
-    """Record the plan with its pins, and open every task. A finished task whose id the plan uses again is renamed to
-    ID@CYCLE."""
+    """Record the plan, with the hashes of the content, members and environment that it is based on, and open all
+    its tasks. If a finished task of an earlier plan has the same id as a new task, rename the finished task to
+    ID@CYCLE.
+    """
     sent, beat = c.inputs, windows.beat_index(c.registry)
     plan = Plan(
         plan_hash=sent.plan_hash,
@@ -150,12 +152,14 @@ def lock_plan_v2(c: Context) -> Mapping[str, Any]:
         claim_ms=sent.claim_ms,
     )
     tasks = MerkleMap({name: Task(title) for name, title in sent.tasks.items()})
-    results = _free_task_ids(c.regions.results, tasks)
+    results = _rename_clashing_finished_tasks(c.regions.results, tasks)
     return {"execution": replace(_enter_window(c), plan=plan, tasks=tasks), "results": results}
 
 
-def _free_task_ids(results: CouncilResultsRegion, tasks: MerkleMap[Task]) -> CouncilResultsRegion:
-    """Rename the finished tasks that have the id of one of these tasks."""
+def _rename_clashing_finished_tasks(results: CouncilResultsRegion, tasks: MerkleMap[Task]) -> CouncilResultsRegion:
+    """Return a copy of ``results`` in which each finished task that has the same id as one of ``tasks`` is renamed
+    to ``ID@CYCLE``.
+    """
     entries = results.entries
     for name in tasks:
         if (finished := entries.get(name)) is not None:
@@ -167,10 +171,15 @@ def _free_task_ids(results: CouncilResultsRegion, tasks: MerkleMap[Task]) -> Cou
 
 
 def _add_finished_tasks(c: Context, *, delivered: bool) -> CouncilResultsRegion:
-    """Add the finished tasks of the plan that ends now to the results."""
+    """Return the region ``results`` with the finished tasks of the council's ending plan added.
+
+    ``delivered`` says whether the plan was delivered or dropped.
+    """
     execution, cycle = c.regions.execution, c.regions.cycle
     assert execution.plan is not None, "every phase in which a plan can end has one"
-    results = _free_task_ids(c.regions.results, execution.tasks)  # if an older statechart has locked the plan
+    results = _rename_clashing_finished_tasks(
+        c.regions.results, execution.tasks
+    )  # if an older statechart has locked the plan
     finished = (
         (name, FinishedTask(task, cycle, execution.plan.plan_hash, delivered, c.now_ms))
         for name, task in execution.tasks.entries()
@@ -184,7 +193,7 @@ def drop_plan_v2(c: Context) -> Mapping[str, Any]:
     """Remove the plan and its unfinished tasks. Finished tasks, tasks of the board and earlier submissions stay."""
     execution = replace(c.regions.execution, plan=None, tasks=MerkleMap())
     if c.regions.council.board:
-        return {"execution": execution, "results": end_cycle(c.regions, CycleOutcome.DROPPED, c.now_ms)}
+        return {"execution": execution, "results": record_cycle_result(c.regions, CycleOutcome.DROPPED, c.now_ms)}
     return {"execution": execution, "results": _add_finished_tasks(c, delivered=False)}
 
 
@@ -256,7 +265,10 @@ def task_owned_last(c: Context) -> Verdict:
 
 @effect
 def claim_task_v2(c: Context) -> Mapping[str, Any]:
-    """Record the claim. It lasts as long as the plan allows. A late result of the previous owner no longer counts."""
+    """Record the member's claim to the task, which expires after the plan's time limit for claims.
+
+    A late result from the task's previous owner no longer counts.
+    """
     plan = c.regions.execution.plan
     assert plan is not None, "pins_hold has seen it"
     changes = {
@@ -280,10 +292,10 @@ def complete_task_v3(c: Context) -> Mapping[str, Any]:
 
 @effect
 def release_task_v2(c: Context) -> Mapping[str, Any]:
-    """Open the task again, and remember its owner, whose late result may still count."""
+    """Reopen the task, and record its last owner, because a late result from that owner may still count."""
     execution, name = c.regions.execution, c.inputs.task
     task = execution.tasks[name]
-    return {"execution": _change_task(execution, name, {**_list_reopening_changes(task), "last_owner": task.owner})}
+    return {"execution": _change_task(execution, name, {**_build_reopening_changes(task), "last_owner": task.owner})}
 
 
 # --- review -----------------------------------------------------------------------------------------------------------
@@ -382,7 +394,10 @@ def approvals_threshold_v3(c: Context) -> Verdict:
 
 @effect
 def record_approval_v2(c: Context) -> Mapping[str, Any]:
-    """Record the reviewer's latest verdict on each named task. An operator's verdict replaces that of any operator."""
+    """Record the reviewer's latest verdict on each named task.
+
+    An operator's verdict replaces the earlier verdicts of all operators.
+    """
     execution, is_operator = _enter_window(c), signed_by_operator(c)
     verdict, seats = (
         Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET),
@@ -402,8 +417,12 @@ def record_approval_v2(c: Context) -> Mapping[str, Any]:
 
 @effect
 def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
-    """Open the rejected tasks again, and keep the reasons. If such a task was still claimed, its result counts as a
-    late one. The other tasks keep an operator's approval, and lose the members' verdicts."""
+    """Reopen the rejected tasks, and keep the reasons for their rejection.
+
+    If a rejected task was still claimed, its owner may still send a late result.
+
+    The tasks that were not rejected keep an operator's approval, and lose the members' verdicts.
+    """
     execution, review = _enter_window(c), _build_council_review(c)
     changed = []
     for name, task in execution.tasks.entries():
@@ -412,7 +431,7 @@ def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
             rejections = (*task.rejections, *reasons)[-limits.REJECTIONS_KEPT :]
             last_owner = task.owner if task.state == "CLAIMED" else task.last_owner
             reopened = replace(
-                task, verdicts={}, rejections=rejections, last_owner=last_owner, **_list_reopening_changes(task)
+                task, verdicts={}, rejections=rejections, last_owner=last_owner, **_build_reopening_changes(task)
             )
             changed.append((name, reopened))
         elif task.verdicts:
@@ -435,7 +454,7 @@ def artifact_hashes(c: Context) -> Verdict:
     if held.plan is None or c.inputs.plan_hash != held.plan.plan_hash:
         locked = held.plan.plan_hash if held.plan else "(none)"
         return refused(f"the artifacts belong to plan {c.inputs.plan_hash}, but the locked plan is {locked}")
-    earlier = [each.artifacts for each in held.submissions if _is_of_this_cycle(each, held)]
+    earlier = [each.artifacts for each in held.submissions if _is_submission_in_current_cycle(each, held)]
     new = [artifact for artifact in c.inputs.artifacts if not any(artifact in artifacts for artifacts in earlier)]
     if not new:
         return refused("all of these artifacts were already submitted in this window")
@@ -459,7 +478,10 @@ def record_submission(c: Context) -> Mapping[str, Any]:
 
 @effect
 def next_window_v2(c: Context) -> Mapping[str, Any]:
-    """End the cycle, and move its tasks to the results. The active window stays until work begins in another."""
+    """End the council's cycle, and move its finished tasks to the region ``results``.
+
+    The project's active time window stays the same until work begins in another window.
+    """
     execution = c.regions.execution
     assert execution.plan is not None, "REVERB has a plan"
     history = (*execution.history, execution.plan.plan_hash)[-limits.HISTORY_KEPT :]
@@ -471,7 +493,10 @@ def next_window_v2(c: Context) -> Mapping[str, Any]:
 
 
 def _enter_window(c: Context) -> Execution:
-    """Return the execution with the step's window as the active one. The guard window_open has checked that window."""
+    """Return the region ``execution`` with the time window that the proposal names as its active window.
+
+    The guard window_open has already checked that window.
+    """
     return replace(c.regions.execution, active_window_id=c.window_id, beat_index=windows.beat_index(c.registry))
 
 
@@ -479,8 +504,11 @@ def _change_task(held: Execution, name: str, changes: Mapping[str, Any]) -> Exec
     return replace(held, tasks=held.tasks.set(name, replace(held.tasks[name], **changes)))
 
 
-def _list_reopening_changes(task: Task) -> dict[str, Any]:
-    """Return the changes that open a task again. The number of releases tells a later claim from a repeated one."""
+def _build_reopening_changes(task: Task) -> dict[str, Any]:
+    """Return the field values that reopen a council's ``task``.
+
+    They increase the task's count of releases, which distinguishes a later claim from a repeated request.
+    """
     return {
         "state": "OPEN",
         "owner": "",
@@ -499,8 +527,10 @@ def _describe_unknown_task(name: str) -> str:
     return f"the plan has no task {name}"
 
 
-def _is_of_this_cycle(submission: SlurpSubmission, held: Execution) -> bool:
-    """Say whether the submission was made under the present plan and in the active window."""
+def _is_submission_in_current_cycle(submission: SlurpSubmission, held: Execution) -> bool:
+    """Return whether ``submission`` was made under the council's current plan and in the project's active time
+    window.
+    """
     plan_hash = held.plan.plan_hash if held.plan else ""
     return submission.plan_hash == plan_hash and submission.window_id == held.active_window_id
 

@@ -30,7 +30,9 @@ class Sources(Inputs, frozen=True):
 
 @inputs
 class Reindex(Inputs, frozen=True):
-    """Says why a new version is wanted, and gives its sources if they differ from the current ones."""
+    """Says why a new version of the project's content is wanted, and gives the new version's sources if they differ
+    from the current sources.
+    """
 
     reason: Text
     sources: SourceList = ()
@@ -38,7 +40,7 @@ class Reindex(Inputs, frozen=True):
 
 @inputs
 class Validation(Inputs, frozen=True):
-    """Gives the result of each check, as {check: outcome}."""
+    """Gives the result of each check of the fetched content, as {check: outcome}."""
 
     outcomes: Annotated[dict[str, Word], Meta(min_length=1, max_length=limits.VALIDATIONS_MAX)]
 
@@ -76,7 +78,7 @@ def content_hash_matches(c: Context) -> Verdict:
 def previous_version_exists(c: Context) -> Verdict:
     """Reads the versions of the content; refuses if there is no earlier version to return to."""
     ingestion = c.regions.ingestion
-    target = _find_version_to_return_to(ingestion)
+    target = _find_rollback_version(ingestion)
     if target is None:
         lacking = "earlier version" if ingestion.phase == "READY" else "indexed version"
         return refused(f"there is no {lacking} of the content to return to")
@@ -91,19 +93,21 @@ def resolve_sources(c: Context) -> Mapping[str, Any]:
 
 @effect
 def record_candidate(c: Context) -> Mapping[str, Any]:
-    """Record the fetched content."""
+    """Record the hash of the fetched content as the candidate for the next content version."""
     return _change_ingestion(c, candidate=c.inputs.content_hash, validation={})
 
 
 @effect
 def record_validation(c: Context) -> Mapping[str, Any]:
-    """Record the result of each check."""
+    """Record the result of each check of the fetched content."""
     return _change_ingestion(c, validation=c.inputs.outcomes)
 
 
 @effect
 def pin_version(c: Context) -> Mapping[str, Any]:
-    """Pin the candidate, under a new version number that is never used again."""
+    """Make the fetched and indexed content the project's pinned version, under a new version number that is never
+    used again.
+    """
     held = c.regions.ingestion
     number = held.latest_version + 1
     return _change_ingestion(
@@ -118,22 +122,24 @@ def pin_version(c: Context) -> Mapping[str, Any]:
 
 @effect
 def record_failure(c: Context) -> Mapping[str, Any]:
-    """Drop the candidate. The pinned version stays."""
+    """Record why the ingestion failed, and discard the content that it had fetched. The pinned content version
+    stays.
+    """
     return _change_ingestion(c, candidate="", last_error=c.inputs.reason)
 
 
 @effect
 def request_reindex(c: Context) -> Mapping[str, Any]:
-    """Replace the sources if the inputs name some."""
+    """Begin the ingestion of a new content version. Replace the project's sources if the inputs name any."""
     sources = _sort_distinct(c.inputs.sources) or c.regions.ingestion.source_set
     return _change_ingestion(c, source_set=sources, candidate="", validation={}, last_error="")
 
 
 @effect
 def roll_back_index(c: Context) -> Mapping[str, Any]:
-    """Pin the earlier version and drop a candidate."""
+    """Pin the earlier content version again, and discard any fetched content that was not pinned yet."""
     held = c.regions.ingestion
-    target = _find_version_to_return_to(held)
+    target = _find_rollback_version(held)
     assert target is not None, "previous_version_exists saw it"
     return _change_ingestion(
         c,
@@ -145,14 +151,17 @@ def roll_back_index(c: Context) -> Mapping[str, Any]:
     )
 
 
-def _find_version_to_return_to(held: IngestionRegion) -> ContentVersion | None:
-    """Return the version before the pinned one, or the pinned one itself while a new one is being built."""
+def _find_rollback_version(held: IngestionRegion) -> ContentVersion | None:
+    """Return the content version that a rollback restores, or None if there is none.
+
+    That is the version before the pinned version, or the pinned version itself while a new version is being ingested.
+    """
     choices = held.previous if held.phase == "READY" else _get_pinned_version(held)
     return choices[-1] if choices else None
 
 
 def _get_pinned_version(held: IngestionRegion) -> tuple[ContentVersion, ...]:
-    """Return a tuple with the pinned version, or an empty one if there is none."""
+    """Return a tuple with the project's pinned content version, or an empty tuple if no version is pinned."""
     return (ContentVersion(held.content_version, held.content_hash),) if held.content_hash else ()
 
 

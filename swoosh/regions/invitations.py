@@ -1,9 +1,11 @@
 """Lets a colleague or another machine get a key of its own in ``@cluster``, and keys for its agents.
 
-An invitation is a key pair that an admin registers and hands over. It can sign one step, once: the one that registers
-the key of whoever joins. swoosh/delegation.py says which name, roles and projects each key gets.
+An invitation is a key pair that an admin registers and hands over. It can sign only one step, and only once: the step
+that registers the key of the person or machine that joins. swoosh/delegation.py says which name, roles and projects
+each key gets.
 
-A key that is registered here has ``registered_by``, and is revoked together with that key. It is never an admin.
+Each key that is registered here records in ``registered_by`` which key has registered it, and is revoked together with
+that key. It never has the role admin.
 """
 
 from __future__ import annotations
@@ -27,7 +29,9 @@ _NEW_INVITATION_HINT = "ask for a new one"
 
 @inputs
 class Invitation(Inputs, frozen=True):
-    """Gives the invitation's public key, the name and roles of whoever joins, and for how long it can be used."""
+    """Gives an invitation's public key, the name, roles and project of the person or machine that joins, and for
+    how long the invitation can be used.
+    """
 
     principal: Principal
     name: Annotated[str, Meta(max_length=limits.INVITED_NAME_CHARS_MAX)]
@@ -122,7 +126,7 @@ def agent_fits(c: Context) -> Verdict:
 
 @effect
 def issue_invitation(c: Context) -> Mapping[str, Any]:
-    """Register the invitation, and revoke unused ones for the same name."""
+    """Register the invitation, and revoke any unused invitations for the same name."""
     sent = c.inputs
     new = replace(
         delegation.build_invitation_identity(sent.name, sent.roles, sent.project), expires_ms=c.now_ms + sent.valid_ms
@@ -137,7 +141,9 @@ def issue_invitation(c: Context) -> Mapping[str, Any]:
 
 @effect
 def accept_invitation(c: Context) -> Mapping[str, Any]:
-    """Register the key with what the invitation gives, and mark the invitation as used."""
+    """Register the joining key with the name, roles and projects that the invitation grants, and mark the
+    invitation as used.
+    """
     held, key = _get_identities(c)[c.signer], principal.normalise(c.inputs.principal)
     joined = replace(delegation.build_invited_identity(held), registered_by=c.signer)
     return _store_identities(c, {c.signer: replace(held, used_by=key), key: joined})
@@ -152,8 +158,12 @@ def register_agent(c: Context) -> Mapping[str, Any]:
 
 @effect
 def revoke_identity_v2(c: Context) -> Mapping[str, Any]:
-    """Mark the key as revoked, and those that it has registered as an invitation or an invited key. All stay in the
-    registry, so that their earlier signatures can still be attributed."""
+    """Mark the key as revoked.
+
+    Also revoke the keys that it has registered as an invitation or as an invited key, and their agents.
+
+    All revoked keys stay in the registry, so that their earlier signatures can still be attributed.
+    """
     entries, keys = _get_identities(c), [principal.normalise(c.inputs.principal)]
     for key in keys:  # the list grows while it is walked
         if key == keys[0] or delegation.REGISTRAR in entries[key].roles:

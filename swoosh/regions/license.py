@@ -30,9 +30,9 @@ def license_active(c: Context) -> Verdict:
         return refused("the license authority has not answered yet; the leader's GET /health says why, in providers")
     if not is_license_active(fact, c.now_ms):
         return refused(
-            f"{_describe_for_refusal(c, fact)}; wait for a new answer that says active", facts=(fact.digest,)
+            f"{_describe_license_for_refusal(c, fact)}; wait for a new answer that says active", facts=(fact.digest,)
         )
-    return passed(_describe_for_record(c, fact), facts=(fact.digest,))
+    return passed(_describe_license_for_record(c, fact), facts=(fact.digest,))
 
 
 @guard
@@ -50,11 +50,11 @@ def license_denied(c: Context) -> Verdict:
     fact = _get_license_fact(c)
     if fact is None:
         return refused("the license authority has not answered yet; only a signed denial can end a project")
-    if not _is_denial(fact):
+    if not _is_license_denial(fact):
         return refused(
-            f"{_describe_for_refusal(c, fact)}; only a signed denial can end a project", facts=(fact.digest,)
+            f"{_describe_license_for_refusal(c, fact)}; only a signed denial can end a project", facts=(fact.digest,)
         )
-    return passed(_describe_for_record(c, fact), facts=(fact.digest,))
+    return passed(_describe_license_for_record(c, fact), facts=(fact.digest,))
 
 
 @guard
@@ -64,25 +64,28 @@ def license_unavailable(c: Context) -> Verdict:
     if fact is None:
         return passed("no license fact is held")
     if is_license_active(fact, c.now_ms):
-        return refused(f"{_describe_for_refusal(c, fact)}; the grace period begins when it ends", facts=(fact.digest,))
-    if _is_denial(fact):
         return refused(
-            f"{_describe_for_refusal(c, fact)}; a denied license has no grace period, so propose LICENSE_EXPIRED",
+            f"{_describe_license_for_refusal(c, fact)}; the grace period begins when it ends", facts=(fact.digest,)
+        )
+    if _is_license_denial(fact):
+        return refused(
+            f"{_describe_license_for_refusal(c, fact)}; a denied license has no grace period, "
+            "so propose LICENSE_EXPIRED",
             facts=(fact.digest,),
         )
-    return passed(_describe_for_record(c, fact), facts=(fact.digest,))
+    return passed(_describe_license_for_record(c, fact), facts=(fact.digest,))
 
 
 @guard
 def grace_over_or_denied(c: Context) -> Verdict:
     """Reads the license fact and the time; refuses unless the grace period has ended or the license was denied."""
     fact, grace = _get_license_fact(c), c.regions.license
-    if fact is not None and _is_denial(fact):
-        return passed(_describe_for_record(c, fact), facts=(fact.digest,))
+    if fact is not None and _is_license_denial(fact):
+        return passed(_describe_license_for_record(c, fact), facts=(fact.digest,))
     if grace.phase != "GRACE":
         return refused("the license was not denied, and its grace period has not begun; propose LICENSE_GRACE first")
     if fact is not None and is_license_active(fact, c.now_ms):
-        return refused(f"{_describe_for_refusal(c, fact)}; propose LICENSE_RENEWED", facts=(fact.digest,))
+        return refused(f"{_describe_license_for_refusal(c, fact)}; propose LICENSE_RENEWED", facts=(fact.digest,))
     if c.now_ms < grace.grace_until:
         left = duration_text(grace.grace_until - c.now_ms)
         return refused(f"the grace period lasts until {format_timestamp(grace.grace_until)}; wait another {left}")
@@ -98,8 +101,11 @@ def renew_license(c: Context) -> Mapping[str, Any]:
 
 @effect
 def begin_grace(c: Context) -> Mapping[str, Any]:
-    """Start the grace period at the end of the last license, or now if that has passed. The authority may grant
-    more."""
+    """Record when the license's grace period ends.
+
+    The period starts at the end of the last license, or now if that has passed. The license authority may grant a later
+    end.
+    """
     fact = _get_license_fact(c)
     body = said(fact, facts.LicenseFact) if fact else None
     ended = max(c.now_ms, body.valid_until if body else 0)
@@ -118,7 +124,9 @@ def _get_license_fact(c: Context) -> StoredFact | None:
 
 
 def is_license_active(fact: StoredFact | None, now_ms: int) -> bool:
-    """Say whether a license is in force at this time: an unexpired fact says so, and its ``valid_until`` is ahead."""
+    """Return whether the license ``fact`` shows an active license at ``now_ms``: the fact has not expired, its
+    status is active, and its ``valid_until`` is in the future.
+    """
     if fact is None:
         return False
     body = said(fact, facts.LicenseFact)
@@ -126,35 +134,39 @@ def is_license_active(fact: StoredFact | None, now_ms: int) -> bool:
 
 
 def compute_outbound_deadline_ms(fact: StoredFact | None, grace_ms: int) -> int:
-    """Return the time in milliseconds at which outbound traffic ends: after the grace period, or at once if denied."""
-    if fact is None or _is_denial(fact):
+    """Return the time in milliseconds at which the cluster must stop calling outside systems, which is the end of
+    the license's grace period. Return 0 if the license was denied or is unknown.
+    """
+    if fact is None or _is_license_denial(fact):
         return 0
     body = said(fact, facts.LicenseFact)
     return max(body.valid_until + grace_ms, body.grace_until)
 
 
 def explain_lapsed_license(fact: StoredFact | None, now_ms: int, grace_ms: int) -> str | None:
-    """Say why outbound traffic is blocked at this time. Return None during the license and its grace period."""
+    """Return why the license forbids calls to outside systems at ``now_ms``, or None during the license and its
+    grace period.
+    """
     until = compute_outbound_deadline_ms(fact, grace_ms)
     if now_ms < until:
         return None
     if fact is None:
         return "the license authority has not answered yet"
     body = said(fact, facts.LicenseFact)
-    if _is_denial(fact):
+    if _is_license_denial(fact):
         return f"license {body.license_id[:80]} is {body.status}"
     return f"license {body.license_id[:80]} has ended, and its grace period ended at {_format_time(until)}"
 
 
-def _is_denial(fact: StoredFact) -> bool:
+def _is_license_denial(fact: StoredFact) -> bool:
     return said(fact, facts.LicenseFact).status in _DENIED_STATUSES
 
 
-def _describe_for_refusal(c: Context, fact: StoredFact) -> str:
-    """Describe what the license authority has said, for a refusal."""
+def _describe_license_for_refusal(c: Context, fact: StoredFact) -> str:
+    """Describe the license's status according to ``fact``, as text for the reason of a guard's refusal."""
     body = said(fact, facts.LicenseFact)
     text = f"license {body.license_id[:80]} is {body.status[:40]}"
-    if _is_denial(fact):
+    if _is_license_denial(fact):
         text = f"the license authority said no: {text}"
     elif body.status == "active":
         text += f" until {_format_time(body.valid_until)}"
@@ -162,7 +174,7 @@ def _describe_for_refusal(c: Context, fact: StoredFact) -> str:
     return f"{text} (this answer is {duration_text(late_ms)} out of date)" if late_ms > 0 else text
 
 
-def _describe_for_record(c: Context, fact: StoredFact) -> str:
+def _describe_license_for_record(c: Context, fact: StoredFact) -> str:
     """Describe the license for a guard that passes. Decision Records store this text, so it must not change."""
     body = said(fact, facts.LicenseFact)
     stale = f", itself stale for {c.now_ms - fact.expires_at} ms" if fact.expires_at <= c.now_ms else ""

@@ -1,7 +1,8 @@
 """Changes which nodes are members of the cluster (docs/decisions/0040-a-seal-ends-a-configuration.md).
 
-These rules know only the state. Whether the next members are ready for the seal is checked by the leader, before the
-seal enters the log (cluster/node/change_readiness.py).
+A change takes effect with its seal, which is the log entry that ends the old configuration. These rules see only the
+replicated state. So the leader itself checks that the next members are ready, before the seal enters the log
+(cluster/node/change_readiness.py).
 """
 
 from __future__ import annotations
@@ -26,7 +27,9 @@ NodeName = Annotated[str, Meta(pattern=NODE_NAME_PATTERN)]
 
 
 class NewNode(Inputs, frozen=True):
-    """Says where the other nodes reach a new node, and which key it signs with."""
+    """Gives the address at which the other nodes reach a node that joins the cluster, and the key that the new node
+    signs with.
+    """
 
     host: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_.:%-]{1,253}\Z")]
     port: Annotated[int, Meta(ge=1, le=65_535)]
@@ -35,7 +38,10 @@ class NewNode(Inputs, frozen=True):
 
 @inputs
 class NextMembers(Inputs, frozen=True):
-    """Lists the whole next set of members. ``adding`` describes those that are not members yet."""
+    """Lists all nodes that will be members after the change.
+
+    ``adding`` describes the nodes among them that are not members yet.
+    """
 
     members: Annotated[tuple[NodeName, ...], Meta(max_length=limits.MEMBERS_MAX)]
     adding: Annotated[dict[NodeName, NewNode], Meta(max_length=limits.MEMBERS_MAX)]
@@ -47,13 +53,15 @@ class NextMembers(Inputs, frozen=True):
 
 @inputs
 class ChangeName(Inputs, frozen=True):
-    """Names a change of members by the log index at which it began."""
+    """Names a change of the cluster's members by the log index at which the change began."""
 
     begun_at: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
 
 
 class ReadyNode(Inputs, frozen=True):
-    """Names the store that a node runs on, and the key that it signs with."""
+    """Describes a node that is ready for a change of members: the id of the store that it runs on
+    (``incarnation``), and the key that it signs with.
+    """
 
     incarnation: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,64}\Z")]
     principal: Principal
@@ -61,7 +69,10 @@ class ReadyNode(Inputs, frozen=True):
 
 @inputs
 class Seal(ChangeName, frozen=True):
-    """Names the change, and describes each of the next members as `GET /members` shows it."""
+    """Names the change of members to seal, and describes each of the next members as `GET /members` shows it.
+
+    The seal puts the next members in force.
+    """
 
     ready: Annotated[dict[NodeName, ReadyNode], Meta(max_length=limits.MEMBERS_MAX)]
 
@@ -120,7 +131,7 @@ def change_sealed(c: Context) -> Verdict:
 
 @effect
 def begin_member_change(c: Context) -> Mapping[str, Any]:
-    """Record the next members. The new ones may fetch the log from now on."""
+    """Record which nodes will be members after the change. The new nodes may fetch the log from now on."""
     held, sent = _get_members(c), c.inputs
     adding = {
         name: NewMember(each.host, each.port, principal.normalise(each.principal)) for name, each in sent.adding.items()
@@ -131,7 +142,10 @@ def begin_member_change(c: Context) -> Mapping[str, Any]:
 
 @effect
 def cancel_member_change(c: Context) -> Mapping[str, Any]:
-    """Forget the change. The names of its new nodes are used up, because certificates for them exist."""
+    """Cancel the change of members.
+
+    The names of its new nodes can never be used again, because certificates for them exist.
+    """
     held = _get_members(c)
     assert held.change
     retired = (held.retired or {}) | dict.fromkeys(held.change.adding, c.log_index)
@@ -159,21 +173,22 @@ def seal_member_change(c: Context) -> Mapping[str, Any]:
     )
     return {
         "members": members,
-        "identities": replace(identities, entries=identities.entries.update(_list_identity_changes(c, change))),
+        "identities": replace(identities, entries=identities.entries.update(_iter_identity_changes(c, change))),
     }
 
 
 @effect
 def finish_member_change(c: Context) -> Mapping[str, Any]:
-    """Forget the change. Removed nodes are not needed any more."""
+    """Remove the record of the sealed change of members. The nodes that the change has removed are no longer needed."""
     return {"members": replace(_get_members(c), change=UNSET)}
 
 
-def _list_identity_changes(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
-    """Yield the identities that the seal registers or revokes.
+def _iter_identity_changes(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
+    """Yield the principal and the new identity of each key that is registered or revoked when a change of members is
+    sealed.
 
     A removed node may be dead, and its key may be registered under any name. So every key with the role node is
-    revoked, unless one of the next members signs with it or has its name.
+    revoked, unless one of the next members signs with that key or has the key's name.
     """
     in_use = {principal.normalise(each.principal) for each in c.inputs.ready.values()}
     for key, held in c.registry.cluster.identities.entries.entries() if change.removing else ():

@@ -1,10 +1,12 @@
-"""A breach of the policy quarantines the project until a person or a new policy releases it (Brief §4, §6).
+"""Quarantines a project after a breach of the secret scanner's policy, until a person or a new policy releases it
+(Brief §4, §6).
 
-A quarantine never ends by itself. If a scan of the content finds again what a person has released, no new quarantine
-begins. If a request contains the value again, one does, because each request is an event of its own.
+A quarantine never ends by itself. If a scan of the content again finds a secret that a person has released, no new
+quarantine begins. If a request contains the same secret again, a new quarantine does begin, because each request is a
+separate event.
 
-A finding is stored as rule, place and hash of the value, so a secret never enters the state. A policy update computes
-its target phase: it releases the project if the new policy forbids none of the recorded findings.
+A finding is stored as its rule, its location and the hash of the value, so a secret never enters the state. A policy
+update computes its target phase: it releases the project if the new policy forbids none of the recorded findings.
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ class ReportedFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @inputs
 class Breach(Inputs, frozen=True):
-    """Lists the findings, and names the policy that was used."""
+    """Lists the secret scanner's findings that breach the policy, and names the version of that policy."""
 
     rationale: Text
     findings: Annotated[tuple[ReportedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
@@ -59,7 +61,7 @@ class ReviewedFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @inputs
 class Release(Inputs, frozen=True):
-    """Says why the project may go on, and lists every finding that was reviewed."""
+    """Says why a project may leave quarantine, and lists every finding that a person has reviewed."""
 
     reason: Text
     findings: Annotated[tuple[ReviewedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
@@ -112,7 +114,9 @@ def findings_named(c: Context) -> Verdict:
 
 @choice
 def policy_verdict(c: Context) -> str:
-    """The project stays QUARANTINED if the new policy still quarantines a recorded finding."""
+    """Return the phase after a policy update: QUARANTINED if the new policy still quarantines a recorded finding,
+    and otherwise CLEAR.
+    """
     return QUARANTINED if _list_still_forbidden_findings(c) else CLEAR
 
 
@@ -129,7 +133,7 @@ def quarantine(c: Context) -> Mapping[str, Any]:
 
 @effect
 def release_findings(c: Context) -> Mapping[str, Any]:
-    """Remove the findings, record why, and remember that they were released."""
+    """End the quarantine: record the reason, and move the recorded findings to the list of released findings."""
     policy = c.regions.policy
     released = (*(policy.released or ()), *policy.findings)[-limits.RELEASES_KEPT :]
     return _change_policy(c, quarantined=False, rationale=c.inputs.reason, findings=(), released=released)
@@ -137,8 +141,10 @@ def release_findings(c: Context) -> Mapping[str, Any]:
 
 @effect
 def apply_policy_v2(c: Context) -> Mapping[str, Any]:
-    """Keep only the findings that the new policy still quarantines. The others are allowed until a later policy
-    forbids them. What a person has released stays released."""
+    """Keep only the recorded findings that the new policy still quarantines.
+
+    The other findings are allowed until a later policy forbids them. Findings that a person has released stay released.
+    """
     policy, sent, remaining = c.regions.policy, c.inputs, _list_still_forbidden_findings(c)
     known = (*(policy.allowed or ()), *policy.findings)
     allowed = tuple(each for each in known if each.rule not in sent.quarantines)[-limits.RELEASES_KEPT :]

@@ -35,7 +35,9 @@ ALLOWED_FLAG_VALUES = {
     "bypass": ("on", "off"),
 }
 CLOCK_ACCEPTANCE_FLAG = "clocks"
-"""CLOCK_ACCEPTED is recorded among the flags, under this name."""
+"""Names the entry among the cluster's flags in which the transition CLOCK_ACCEPTED records an admin's acceptance of
+the clocks.
+"""
 
 
 # --- identities -------------------------------------------------------------------------------------------------------
@@ -124,7 +126,7 @@ def _make_identity(sent: NewIdentity) -> Identity:
 
 
 def _is_admin(identity: Identity) -> bool:
-    """Say whether this is an admin that may act on ``@cluster``."""
+    """Return whether ``identity`` has the role admin, is not revoked, and may act on ``@cluster``."""
     reaches = not identity.projects or proposal.CLUSTER in identity.projects
     return "admin" in identity.roles and reaches and not identity.revoked
 
@@ -134,7 +136,10 @@ def _is_admin(identity: Identity) -> bool:
 
 @inputs
 class FlagValue(Inputs, frozen=True):
-    """Gives a flag its new value. It ends at ``expires_ms``, in milliseconds since 1970, or never if that is 0."""
+    """Gives a flag its new value.
+
+    The value expires at ``expires_ms``, in milliseconds since 1970, or never if that is 0.
+    """
 
     name: Word
     value: Word
@@ -168,7 +173,10 @@ def flag_sound(c: Context) -> Verdict:
 
 @inputs
 class ClockAcceptance(Inputs, frozen=True):
-    """Says when the log's time and real time meet, in milliseconds since 1970."""
+    """Gives the time at which real time will have caught up with the log's time, in milliseconds since 1970.
+
+    Until then, the nodes' clocks are accepted although the log's time is ahead of them.
+    """
 
     until_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
 
@@ -211,7 +219,7 @@ def set_flag(c: Context) -> Mapping[str, Any]:
 
 @effect
 def accept_clocks(c: Context) -> Mapping[str, Any]:
-    """Record the acceptance beside the flags, with its end."""
+    """Record the admin's acceptance of the nodes' clocks as a flag that expires at the given time."""
     held = _get_cluster_regions(c).flags
     return {
         "flags": replace(
@@ -235,7 +243,7 @@ def set_setting(c: Context) -> Mapping[str, Any]:
 
 @inputs
 class Rejoin(Inputs, frozen=True):
-    """Names a node, and the incarnation of its new store."""
+    """Names a node that has lost its store, and the id (``incarnation``) of its new store."""
 
     node: Word
     incarnation: Word
@@ -266,7 +274,9 @@ class Pruning(Inputs, frozen=True):
 
 @inputs
 class StopSign(Inputs, frozen=True):
-    """Names the stop sign, its value, and where it was measured."""
+    """Reports a stop sign, which is a measurement that halts the rollout of SWOOSH: its name, its value, and where
+    it was measured.
+    """
 
     sign: Word
     value: Word
@@ -274,7 +284,9 @@ class StopSign(Inputs, frozen=True):
 
 
 class StopLimit(Inputs, frozen=True):
-    """Says what is measured, and gives the highest value that does not halt the rollout."""
+    """Defines one stop sign of a rollout plan: the ``source`` that is measured, and the highest value that does not
+    halt the rollout.
+    """
 
     source: Word
     limit: Count
@@ -282,9 +294,10 @@ class StopLimit(Inputs, frozen=True):
 
 @inputs
 class RolloutPlan(Inputs, frozen=True):
-    """Says when a part may be switched to SWOOSH, and what halts the rollout.
+    """Says when a part of WHOOSH's routes may be switched to SWOOSH, and which measurements halt that rollout.
 
-    Each plan needs a higher ``number`` than the one before. ``stop`` names the stop signs.
+    Each plan needs a higher ``number`` than the previous plan. ``stop`` maps the name of each such measurement (a stop
+    sign) to its limit.
     """
 
     number: Count
@@ -339,7 +352,7 @@ def horizon_sound(c: Context) -> Verdict:
 
 @effect
 def rejoin_member_v2(c: Context) -> Mapping[str, Any]:
-    """Record the incarnation that peers accept from now on. The member keeps its address."""
+    """Record the id of the node's new store, which the peers accept from now on. The member keeps its address."""
     held, node = _get_cluster_regions(c).members, c.inputs.node
     member = replace(held.nodes[node], incarnation=c.inputs.incarnation, rejoined=held.nodes[node].rejoined + 1)
     return {"members": replace(held, nodes={**held.nodes, node: member})}
@@ -354,14 +367,17 @@ def activate_chart(c: Context) -> Mapping[str, Any]:
 
 @effect
 def prune_ledger(c: Context) -> Mapping[str, Any]:
-    """Record the horizon. A proposal whose key is older can be applied a second time."""
+    """Record the log index before which the project's idempotency keys are forgotten.
+
+    A proposal whose key is older than that can be applied a second time.
+    """
     held = _get_cluster_regions(c).ledgers
     return {"ledgers": replace(held, horizons={**held.horizons, c.inputs.project: c.inputs.before_index})}
 
 
 @effect
 def halt_rollout(c: Context) -> Mapping[str, Any]:
-    """Record the last stop sign."""
+    """Record the measurement (stop sign) that has halted the rollout."""
     held = _get_cluster_regions(c).rollout
     return {"rollout": replace(held, sign=c.inputs.sign, value=c.inputs.value, source=c.inputs.source)}
 
@@ -377,7 +393,7 @@ def plan_is_new(c: Context) -> Verdict:
 
 @effect
 def follow_plan(c: Context) -> Mapping[str, Any]:
-    """Record the plan and its time, and forget the last stop sign."""
+    """Record the new rollout plan and its time, and clear the stop sign that had halted the rollout, if any."""
     held, plan = _get_cluster_regions(c).rollout, to_builtins(c.inputs)
     return {"rollout": replace(held, sign="", value="", source="", plan=plan, planned_ms=c.now_ms)}
 

@@ -1,7 +1,7 @@
-"""A council's finished tasks leave the nodes after the retention period.
+"""Removes a council's finished tasks from the nodes after the retention period.
 
-Execution moves them into the region ``results`` when their plan ends. Nothing refers to them afterwards, so unlike the
-tasks of a board they leave nothing behind but their count.
+The region ``execution`` moves these tasks into the region ``results`` when their plan ends. Nothing refers to them
+afterwards, so only their count remains after the removal, unlike with the tasks of a board.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def results_expired(c: Context) -> Verdict:
 
 @effect
 def remove_results(c: Context) -> Mapping[str, Any]:
-    """Remove the tasks with their results, and count them."""
+    """Remove the named finished tasks of the council with their results, and add them to the count of removed tasks."""
     results = c.regions.results
     entries = results.entries
     for name in c.inputs.tasks:

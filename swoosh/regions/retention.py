@@ -1,7 +1,8 @@
 """Removes records from the nodes, after their retention period or when their project is erased.
 
-Guards see neither records nor the archive nor the sinks. The leader reads those, and signs what it has found. The
-guards hold it to the policy: a removal is small, old enough, and archived if the policy wants that.
+Guards cannot see the records, the archive or the sinks. So the leader reads those, and signs a proposal with what it
+has found. The guards check that proposal against the retention policy: the removed records must be few enough, old
+enough, and archived if the policy requires that.
 """
 
 from __future__ import annotations
@@ -26,8 +27,11 @@ PositiveInteger = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
 
 @inputs
 class Period(Inputs, frozen=True):
-    """Says for how long records stay, where 0 is for ever. With ``archive``, they leave only after they are archived. A
-    period under a day needs ``allow_short``."""
+    """Gives the retention period, for which records stay on the nodes.
+
+    A period of 0 means forever. With ``archive``, records are removed only after they are archived. A period under a
+    day needs ``allow_short``.
+    """
 
     period_ms: Annotated[int, Meta(ge=0, le=limits.RETENTION_MS_MAX)] = 0
     archive: bool = False
@@ -64,14 +68,14 @@ def period_sound(c: Context) -> Verdict:
 
 @effect
 def set_retention(c: Context) -> Mapping[str, Any]:
-    """Record the project's own policy, or drop it."""
+    """Record the project's own retention policy, or remove that policy so that the cluster's policy applies."""
     policy = UNSET if c.inputs.follow_cluster else RetentionPolicy(c.inputs.period_ms, c.inputs.archive)
     return {"retention": replace(c.regions.retention, policy=policy)}
 
 
 @effect
 def set_cluster_retention(c: Context) -> Mapping[str, Any]:
-    """Record the policy of all projects that have none of their own."""
+    """Record the cluster's retention policy, which applies to all projects that have no policy of their own."""
     policy = RetentionPolicy(c.inputs.period_ms, c.inputs.archive) if c.inputs.period_ms else UNSET
     return {"settings": replace(c.registry.cluster.settings, retention=policy)}
 
@@ -80,7 +84,7 @@ def set_cluster_retention(c: Context) -> Mapping[str, Any]:
 
 
 class NamedGap(Inputs, frozen=True):
-    """Names a gap in the log's time by its start and its end."""
+    """Names a span of the log's time that no leader has observed, by its start and its end."""
 
     start_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
     end_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
@@ -88,14 +92,20 @@ class NamedGap(Inputs, frozen=True):
 
 @inputs
 class TimeGaps(Inputs, frozen=True):
-    """Lists gaps in the log's time, exactly as `time_gaps` in `GET /health` has them. The leader refuses others."""
+    """Lists spans of the log's time that no leader has observed, exactly as `time_gaps` in `GET /health` has them.
+
+    The leader refuses any other spans.
+    """
 
     gaps: Annotated[tuple[NamedGap, ...], Meta(min_length=1, max_length=limits.TIME_GAPS_MAX)]
 
 
 @effect
 def accept_time_gaps(c: Context) -> Mapping[str, Any]:
-    """Record the gaps as accepted. Only the newest are kept, because the leader soon forgets an accepted gap."""
+    """Record that an admin has accepted these gaps in the observed time, so that they count toward the age of records.
+
+    Only the newest accepted gaps are kept, because the leader soon forgets an accepted gap.
+    """
     settings = c.registry.cluster.settings
     gaps = (*(settings.accepted_gaps or ()), *((gap.start_ms, gap.end_ms) for gap in c.inputs.gaps))
     return {"settings": replace(settings, accepted_gaps=gaps[-limits.TIME_GAPS_MAX :])}
@@ -106,8 +116,9 @@ def accept_time_gaps(c: Context) -> Mapping[str, Any]:
 
 @inputs
 class LastRemoved(Inputs, frozen=True):
-    """Names the last record to remove, and the ends of the project's chains after it. ``archived`` says that the
-    archive has all records up to it."""
+    """Names the last of a project's old records to remove, and gives the latest hashes of the project's hash chains
+    as of that record. ``archived`` says that the archive has all records up to that record.
+    """
 
     seq: PositiveInteger
     index: PositiveInteger
@@ -148,7 +159,10 @@ def records_expired(c: Context) -> Verdict:
 
 @effect
 def remove_records(c: Context) -> Mapping[str, Any]:
-    """Record where the chains now start. Each store deletes the records and their keys with this step."""
+    """Record the last removed record, and the hashes from which the project's hash chains now start.
+
+    Each node's store deletes the records and their idempotency keys when it applies this step.
+    """
     last = {name: value for name, value in asdict(c.inputs).items() if name != "archived"}
     return {"retention": replace(c.regions.retention, removed=RemovedRecords(**last))}
 

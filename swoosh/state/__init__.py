@@ -57,7 +57,7 @@ from swoosh.state.board.task import BoardTask, TaskState
 from swoosh.state.board.usage import Budget, ProjectUsage, Usage, UsageTotal
 from swoosh.state.boot import BootRegion
 from swoosh.state.council import (
-    PHASE_MS,
+    DEFAULT_PHASE_DURATION_MS,
     BoardRule,
     Certificate,
     CertifiedVote,
@@ -131,10 +131,10 @@ from swoosh.state.verdict import Verdict
 __all__ = [
     "ADDED_REGIONS",
     "COLLECTION_VALUE_TYPES",
+    "DEFAULT_PHASE_DURATION_MS",
     "EMPTY_PROJECT_STATE_HASH",
     "ENTRIES_PER_CHUNK",
     "ENTRIES_PER_HASH_STEP",
-    "PHASE_MS",
     "PRIORITY_LOWEST",
     "PRIORITY_NORMAL",
     "REGION_TYPES",

@@ -6,7 +6,7 @@ import msgspec
 
 from swoosh.state.base import StateRegion, StateValue
 
-PHASE_MS = 30 * 60_000
+DEFAULT_PHASE_DURATION_MS = 30 * 60_000
 
 
 class CouncilRoleDescription(StateValue, frozen=True):
@@ -19,10 +19,11 @@ class CouncilRoleDescription(StateValue, frozen=True):
 
 
 class Formation(StateValue, frozen=True):
-    """The cluster forms the council: it asks the agents it knows to claim open roles, and its nodes vote.
+    """Says that the cluster forms the council by itself: it asks the agents that it knows to claim open roles, and its
+    nodes vote.
 
-    ``optional_roles`` may be claimed and may stay open; ``until_ms`` (since 1970, 0 for no end) ends the asking.
-    ``project_name`` and ``descriptions`` are passed on to the agents.
+    ``optional_roles`` may be claimed, but may also stay open. The cluster stops asking at ``until_ms`` (milliseconds
+    since 1970), or never if that is 0. ``project_name`` and ``descriptions`` are passed on to the agents.
     """
 
     optional_roles: tuple[str, ...]
@@ -32,9 +33,10 @@ class Formation(StateValue, frozen=True):
 
 
 class Claim(StateValue, frozen=True):
-    """Records an agent's claim to a role.
+    """Records an agent's claim to a council role.
 
-    ``principal`` signed it or was named by an adapter, and ``agent`` is the agent's own name for itself.
+    ``principal`` is the key that signed the claim, or the caller on whose behalf a node signed it. ``agent`` is the
+    name that the agent gives itself.
     """
 
     agent: str
@@ -66,22 +68,25 @@ class Certificate(StateValue, frozen=True):
 
 
 class BoardRule(StateValue, frozen=True):
-    """Says that a council works on the board: its plans name tasks of the board, and have none of their own.
+    """Says that a council works on the task board: the council's plans name tasks of the board, and have no tasks of
+    their own.
 
-    The member with the role ``brief_owner`` plans the goals. If the council requires no such role, its first one does.
-    WORK may end after ``work_ms`` although tasks are left, and REVIEW and REVERB each after ``review_ms``.
+    The member with the role ``brief_owner`` plans the goals. If the council requires no such role, the member with its
+    first role does. The phase WORK may end after ``work_ms`` although tasks are left, and REVIEW and REVERB may each
+    end after ``review_ms``.
     """
 
     brief_owner: str = ""
-    work_ms: int = PHASE_MS
-    review_ms: int = PHASE_MS
+    work_ms: int = DEFAULT_PHASE_DURATION_MS
+    review_ms: int = DEFAULT_PHASE_DURATION_MS
 
 
 class Council(StateRegion, frozen=True):
-    """Brief §7 council. The roles, claims and members of the council. ``basis`` is the hash of the content that it is
-    ready for. ``election`` counts elections. ``removed`` lists the agents that people took a role from, newest last.
+    """Holds the roles, claims and members of a project's council (Brief §7).
 
-    While a council on the ``board`` elects a replacement, its ``continuing`` members keep their rights.
+    ``basis`` is the hash of the content that the council is ready for. ``election`` counts the elections. ``removed``
+    lists the agents from which people have taken a role, newest last. While a council on the ``board`` elects a
+    replacement for one member, the other members are in ``continuing`` and keep their rights.
     """
 
     phase: str = "PLAN_ROLES"

@@ -26,7 +26,9 @@ class Asset(StateValue, frozen=True):
 
 
 class Trial(StateValue, frozen=True):
-    """Says whether the board's ``setup`` command has ``passed`` a trial run on some content, with its ``output``."""
+    """Records a trial run of the board's ``setup`` command on the content with the hash ``content_hash``: whether
+    it ``passed``, and its ``output``.
+    """
 
     setup: str
     passed: bool
@@ -36,9 +38,12 @@ class Trial(StateValue, frozen=True):
 
 
 class EnvironmentRegion(StateRegion, frozen=True):
-    """Brief §7 environment. The project's resources in outside systems, called assets. ``basis`` is the hash of the
-    content that it was found healthy for. ``withdrawn_by`` is the operator who took it out of service, if any.
-    A council on the board needs a ``trial`` that has passed."""
+    """Holds the project's resources in outside systems, which are called assets (Brief §7).
+
+    ``basis`` is the hash of the content for which the environment was found healthy. ``withdrawn_by`` is the operator
+    who took the environment out of service, if any. ``trial`` is the last trial run of the setup command, which must
+    have passed before a council on the board can lock a plan.
+    """
 
     phase: str = "ALLOCATE"
     assets: MerkleMap[Asset] = field(default_factory=MerkleMap)

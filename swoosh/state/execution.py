@@ -13,10 +13,9 @@ from swoosh.state.verdict import Verdict
 class Task(StateValue, frozen=True):
     """Holds one task of a council's plan.
 
-    ``state`` is OPEN, CLAIMED or DONE. A claim expires at a beat, at a time in milliseconds, or never (0).
-
-    Statechart 6 adds the text of its ``result``, and ``last_owner``, who is the owner of the released claim until the
-    next claim.
+    ``state`` is OPEN, CLAIMED or DONE. A claim expires at the beat ``expires_beat`` or at the time ``expires_ms``,
+    where 0 means no such limit. Statechart 6 adds the text of the ``result``, and ``last_owner``, which names the owner
+    of a released claim until the task is claimed again.
     """
 
     title: str
@@ -33,9 +32,11 @@ class Task(StateValue, frozen=True):
 
 
 class DeliveredWork(StateValue, frozen=True):
-    """Names a task's accepted ``commit``, the commit that has ``merged`` it, and the address of its ``pull_request``.
+    """Describes the delivered work of one task: its accepted ``commit``, the merge commit ``merged``, and the address
+    of its ``pull_request``.
 
-    Work in an open pull request has no merge, and a result outside the repository has none of the three.
+    ``merged`` is empty while the work is in an open pull request. All three fields are empty for a result outside the
+    repository.
     """
 
     task: str
@@ -45,10 +46,10 @@ class DeliveredWork(StateValue, frozen=True):
 
 
 class BoardPlan(StateValue, frozen=True):
-    """Lists the tasks of the board that a plan has locked.
+    """Lists the board's ``tasks`` that a council has locked into its plan for one cycle.
 
-    The ``accepted`` ones include those that earlier cycles have accepted and not submitted. ``delivered`` is what the
-    cycle has submitted.
+    ``accepted`` lists the accepted tasks, including those that earlier cycles have accepted and not submitted.
+    ``delivered`` lists the work that this cycle has submitted.
     """
 
     tasks: tuple[str, ...]
@@ -58,8 +59,11 @@ class BoardPlan(StateValue, frozen=True):
 
 
 class Plan(StateValue, frozen=True):
-    """The plan lock: the plan, and the hashes it is based on. Deadlines are a beat index or a time stamp; 0 means
-    none. If the plan names tasks of the ``board``, the deadline is that of the current phase."""
+    """Holds a council's locked plan, and the hashes of the content, members and environment that the plan is based on.
+
+    The deadlines are a beat index and a time stamp, where 0 means no deadline. If the plan names tasks of the
+    ``board``, the deadline applies to the current phase only.
+    """
 
     plan_hash: str
     content_hash: str

@@ -65,9 +65,9 @@ EMPTY_PROJECT_STATE_HASH = _EMPTY_PROJECT.state_hash
 
 
 def apply_region_changes(project: Project, changed: Mapping[str, Any]) -> tuple[Regions, dict[str, str], str]:
-    """Replace the project's regions with those in ``changed``, by attribute.
+    """Replace some regions of ``project``. ``changed`` maps the attribute name of each such region to its new value.
 
-    Return the new regions, region hashes and state hash.
+    Return the new regions, the new region hashes and the new state hash.
     """
     names = SERVED_REGION_NAMES[type(project.regions)]
     hashes = {**project.region_hashes, **{names[name]: compute_region_hash(value) for name, value in changed.items()}}

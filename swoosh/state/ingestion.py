@@ -6,7 +6,7 @@ from swoosh.state.base import StateRegion, StateValue
 
 
 class ContentVersion(StateValue, frozen=True):
-    """Identifies one indexed version of the content."""
+    """Identifies one indexed version of a project's content by its number and its hash."""
 
     version: int
     content_hash: str

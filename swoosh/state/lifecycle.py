@@ -9,8 +9,9 @@ from swoosh.state.council import Formation
 
 
 class MetaRegion(StateRegion, frozen=True):
-    """Records the project's purpose and its statechart. ``formation`` is set if the cluster forms the council
-    itself.
+    """Records the project's purpose and its statechart.
+
+    ``formation`` is set if the cluster forms the project's council by itself.
     """
 
     phase: str = "ABSENT"

@@ -8,10 +8,11 @@ from swoosh.state.base import StateRegion, StateValue
 
 
 class ClusterMember(StateValue, frozen=True):
-    """Describes a voting node by the incarnation of its store that its peers accept.
+    """Describes a voting node of the cluster.
 
-    For a node of the genesis, that is empty until its store is first replaced. A node that was added later also has the
-    address of its peer port.
+    ``incarnation`` is the id of the node's store that its peers accept. For a node of the genesis, it is empty until
+    the node's store is first replaced. A node that was added later also has the ``host`` and ``port`` at which its
+    peers reach it.
     """
 
     incarnation: str = ""
@@ -29,10 +30,10 @@ class NewMember(StateValue, frozen=True):
 
 
 class MemberChange(StateValue, frozen=True):
-    """Describes a membership change that is in progress.
+    """Describes a change of the cluster's members that is in progress.
 
-    ``members`` is the whole next set. ``begun_at`` and ``sealed_at`` are log indexes, and the latter is 0 until the
-    seal.
+    ``members`` lists all nodes that are members after the change. ``begun_at`` is the log index at which the change
+    began. ``sealed_at`` is the log index at which the new members took over, or 0 until then.
     """
 
     members: tuple[str, ...]
@@ -43,10 +44,10 @@ class MemberChange(StateValue, frozen=True):
 
 
 class MembersRegion(StateRegion, frozen=True):
-    """Holds the voting nodes, and the number of their configuration.
+    """Holds the cluster's voting nodes, and the number of their current configuration.
 
-    ``seals`` has the log index at which each earlier configuration ended. ``retired`` has the names that may never be
-    used again, each with the log index at which it was removed or its change was cancelled.
+    ``seals`` has the log index at which each earlier configuration ended. ``retired`` maps each node name that may
+    never be used again to the log index at which the node was removed, or at which its addition was cancelled.
     """
 
     phase: str = "OPEN"

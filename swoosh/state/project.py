@@ -65,17 +65,18 @@ class ProjectRegions(msgspec.Struct, frozen=True, rename="pascal"):
 
     @property
     def cycle(self) -> int:
-        """Return the number of the cycle that is running or comes next.
+        """Return the number of the council's cycle that is running or comes next.
 
-        Before statechart 7, only the history counted cycles.
+        The length of the execution's history is considered too, because statecharts before version 7 did not count
+        cycles in the region ``results``.
         """
         return max(self.results.cycles, len(self.execution.history)) + 1
 
 
 ADDED_REGIONS = ("tasks", "retention", "results")
-"""These regions were added after the first release.
+"""Lists the regions that were added after the first release.
 
-Until a project first uses one, it is in no hash, row or response, so older states keep their hashes.
+Until a project first uses such a region, the region is in no hash, row or response, so older states keep their hashes.
 """
 
 
@@ -130,7 +131,9 @@ def as_cluster_regions(regions: Regions) -> ClusterRegions:
 
 
 def derive_control_flags(regions: ProjectRegions) -> dict[str, bool]:
-    """Derive the flags of the brief's CONTROL region from other regions. They are not hashed."""
+    """Derive the flags Paused, Degraded and Recovering, which the design brief lists as the region CONTROL, from
+    the phases of other regions. The flags are not part of the state hash.
+    """
     return {
         "Paused": regions.pause.phase == "PAUSED" or regions.license.phase == "EXPIRED",
         "Degraded": regions.license.phase == "GRACE" or regions.environment.phase == "DEGRADED",

@@ -1,4 +1,4 @@
-"""The registry is the state of ``@cluster``, which all projects share. These are all its regions but ``members``."""
+"""Defines the regions of ``@cluster``, except ``members``. Together they are the registry, which all projects share."""
 
 from __future__ import annotations
 
@@ -52,10 +52,11 @@ class FlagsRegion(StateRegion, frozen=True):
 
 
 class SettingsRegion(StateRegion, frozen=True):
-    """Holds the settings that differ from their defaults, and the ``retention`` policy for projects that have none
-    of their own.
+    """Holds the cluster's settings that differ from their defaults, and the ``retention`` policy for projects that have
+    no policy of their own.
 
-    ``accepted_gaps`` has the start and the end of the gaps in the log's time that admins have accepted most recently.
+    ``accepted_gaps`` has the start and the end of the most recent spans of unobserved time that admins have accepted as
+    counting toward the age of records.
     """
 
     phase: str = "OPEN"
@@ -83,7 +84,10 @@ class LedgerHorizonsRegion(StateRegion, frozen=True):
 
 
 class RolloutRegion(StateRegion, frozen=True):
-    """Holds the current rollout plan, when it was signed, and the stop sign that halted it (Brief §13)."""
+    """Holds the current plan for the rollout from WHOOSH to SWOOSH, and when it was signed (Brief §13).
+
+    If a measurement has halted the rollout, ``sign``, ``value`` and ``source`` describe it.
+    """
 
     phase: str = "OPEN"
     sign: str = ""

@@ -12,9 +12,10 @@ from swoosh.state.execution import DeliveredWork, Task
 
 
 class FinishedTask(StateValue, frozen=True):
-    """Holds a task that was done when its plan ended, at the time ``since_ms``.
+    """Holds a council's task that was done when its plan ended, at the time ``since_ms``.
 
-    The plan was that of the project's cycle number ``cycle``. It was either ``delivered``, or dropped by an operator.
+    ``cycle`` is the number of the plan's cycle. ``delivered`` is true if the plan was delivered, and false if an
+    operator dropped it.
     """
 
     task: Task
@@ -29,15 +30,17 @@ class CycleOutcome(StrEnum):
 
     COMPLETED = "completed"
     INTERRUPTED = "interrupted"
-    """Other members were seated."""
+    """The cycle ended early because an election seated other council members."""
     DROPPED = "dropped"
-    """An operator dropped its plan."""
+    """The cycle ended because an operator dropped its plan."""
 
 
 class CycleResult(StateValue, frozen=True):
-    """Says what a cycle of a council on the board has ``delivered``, out of so many ``planned`` tasks.
+    """Records the result of one cycle of a council that works on the task board.
 
-    The ``pending`` tasks were accepted, and a later cycle submits them.
+    ``planned`` is the number of tasks in the plan, and ``delivered`` lists the work that the cycle has submitted.
+
+    ``pending`` lists the tasks that were accepted, but that a later cycle will submit.
     """
 
     cycle: int
@@ -51,11 +54,12 @@ class CycleResult(StateValue, frozen=True):
 
 
 class CouncilResultsRegion(StateRegion, frozen=True):
-    """The finished tasks of a council's earlier plans, from statechart 7 on.
+    """Holds the finished tasks of a council's earlier plans, from statechart 7 on.
 
     A task keeps its id until a later plan uses that id again, and is then called ``ID@CYCLE``. ``cycles`` is the number
-    of the last cycle that has ended. ``removed`` counts the tasks that have left after the retention period.
-    A council on the board leaves its tasks there, and ``ended`` has its latest cycles, newest last.
+    of the last cycle that has ended. ``removed`` counts the tasks that were removed after the retention period. A
+    council that works on the task board leaves its tasks on the board, and ``ended`` has the results of its latest
+    cycles, newest last.
     """
 
     phase: str = "OPEN"

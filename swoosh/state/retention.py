@@ -19,10 +19,10 @@ class RetentionPolicy(StateValue, frozen=True):
 
 
 class RemovedRecords(StateValue, frozen=True):
-    """Says that a project's records up to the sequence number ``seq`` are removed.
+    """Says that a project's records up to the sequence number ``seq`` have been removed.
 
-    The hashes are the ends of its chains after that record, so verification starts from them. No removed record is
-    later than ``index``, ``stamp_ms`` and ``hlc``.
+    The hashes are the latest hashes of the project's hash chains as of that record, so verification starts from them.
+    No removed record has a later log index than ``index``, a later time than ``stamp_ms``, or a later HLC than ``hlc``.
     """
 
     seq: int
@@ -36,7 +36,7 @@ class RemovedRecords(StateValue, frozen=True):
 
 
 class Erasure(StateValue, frozen=True):
-    """Records that the principal ``by`` erased the project, at this time and log index."""
+    """Records that the principal ``by`` erased the project at the time ``at_ms`` and the log index ``index``."""
 
     by: str
     at_ms: int

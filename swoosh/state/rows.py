@@ -25,7 +25,9 @@ _REGION_KEY_LENGTH = 2
 
 
 class ProjectHeadRow(msgspec.Struct, frozen=True):
-    """Holds the current hash of a project's state, and the ends of its chains."""
+    """Holds a project's current state hash, the sequence number of its last record, and the latest hashes of its
+    hash chains.
+    """
 
     state_hash: str
     seq: int
@@ -45,7 +47,7 @@ def iter_changed_rows(before: Project | None, after: Project) -> Iterator[Row]:
             continue
         maps = COLLECTION_VALUE_TYPES[type(after.regions)].get(name, {})
         plain = msgspec.structs.replace(new, **{attribute: MerkleMap() for attribute in maps}) if maps else new
-        yield (after.id, name), _encode_rows(plain)
+        yield (after.id, name), _encode_region_without_collections(plain)
         for attribute in maps:
             empty: MerkleMap[Any] = MerkleMap()
             earlier = getattr(old, attribute) if old is not None else empty
@@ -71,8 +73,9 @@ def load_project_from_rows(project_id: str, rows: Iterable[tuple[tuple[str, ...]
 def load_project_in_steps(
     project_id: str, rows: Iterable[tuple[tuple[str, ...], bytes]]
 ) -> Generator[None, None, Project]:
-    """Build a project as ``load_project_from_rows`` does, but in small steps with a ``yield`` after each, however
-    large the project is.
+    """Build a project from its stored rows, as ``load_project_from_rows`` does, but yield after each row.
+
+    So the caller can do other work while a large project is loaded.
     """
     rest = []
     entries: dict[tuple[str, str], MerkleMap[Any]] = {}
@@ -132,4 +135,4 @@ def _decode_merkle_map(kind: type[Any], value: Any) -> Any:
     raise TypeError(f"{kind} cannot be read back")
 
 
-_encode_rows = canonical.build_encoder(_encode_map_as_empty)
+_encode_region_without_collections = canonical.build_encoder(_encode_map_as_empty)

@@ -14,7 +14,7 @@ from swoosh.merkle import MerkleMap
 from swoosh.state.base import StateRegion
 from swoosh.state.project import ADDED_REGIONS, ClusterRegions, Project, ProjectRegions, Regions
 
-_names: dict[type[Any], dict[str, str]] = {}
+_served_names_cache: dict[type[Any], dict[str, str]] = {}
 
 
 def get_served_names(regions: type[msgspec.Struct]) -> dict[str, str]:
@@ -22,9 +22,9 @@ def get_served_names(regions: type[msgspec.Struct]) -> dict[str, str]:
 
     The result is cached for each type, because msgspec evaluates the annotations each time.
     """
-    if regions not in _names:
-        _names[regions] = {info.name: info.encode_name for info in msgspec.structs.fields(regions)}
-    return _names[regions]
+    if regions not in _served_names_cache:
+        _served_names_cache[regions] = {info.name: info.encode_name for info in msgspec.structs.fields(regions)}
+    return _served_names_cache[regions]
 
 
 def _find_collection_types(regions: type[msgspec.Struct]) -> dict[str, dict[str, type[Any]]]:
@@ -42,9 +42,9 @@ def _find_collection_types(regions: type[msgspec.Struct]) -> dict[str, dict[str,
 REGION_TYPES: dict[type[Any], dict[str, Any]] = {
     kind: typing.get_type_hints(kind) for kind in (ProjectRegions, ClusterRegions)
 }
-"""Maps each region's attribute to its type.
+"""Maps ``ProjectRegions`` and ``ClusterRegions`` to the types of their regions, by attribute name.
 
-It is cached, because reading the type hints of a class takes longer than hashing a region.
+The table is computed once, because reading the type hints of a class takes longer than hashing a region.
 """
 SERVED_REGION_NAMES: dict[type[Any], dict[str, str]] = {kind: get_served_names(kind) for kind in REGION_TYPES}
 COLLECTION_VALUE_TYPES: dict[type[Any], dict[str, dict[str, type[Any]]]] = {

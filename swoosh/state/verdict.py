@@ -1,4 +1,6 @@
-"""A verdict has the same form on a task of a council's plan and on a task of the board."""
+"""Defines the verdict on a task, which has the same form for the tasks of a council's plan and the tasks of the
+board.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +10,11 @@ from swoosh.state.base import StateValue
 
 
 class Verdict(StateValue, frozen=True):
-    """A member's latest verdict on a task: ``approve`` or ``reject``.
+    """Holds a reviewer's latest verdict on a task, which is ``approve`` or ``reject``.
 
-    An approval on the board may have a ``signature``; see statements.py. In a council, statechart 7 marks a verdict
-    that an operator has given. On the board, it also stores the ``role`` of a member.
+    An approval of a board's task may have a ``signature``; see statements.py. In a project with a council, statechart 7
+    sets ``by_operator`` if an operator has given the verdict. For a board's task, it also stores the reviewer's council
+    ``role``.
     """
 
     verdict: str

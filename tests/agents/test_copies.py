@@ -6,13 +6,13 @@ import shutil
 import pytest
 
 from cluster import config
-from cluster.agents.connecting import RUNNING_LOCK, open_client
-from cluster.agents.copies import CopiedRepositoryError, find_original
-from cluster.agents.home import OUTSIDE_KEYS, Membership, find_home, user_cache_folder
+from cluster.agents.connecting import RUNNING_LOCK_FILE, open_repository_client
+from cluster.agents.copies import CopiedRepositoryError, find_original_repository
+from cluster.agents.home import OUTSIDE_KEYS_FOLDER, Membership, find_home, user_cache_folder
 from cluster.agents.local import node_ports
 from cluster.agents.local.background import hold_up_lock
 from cluster.agents.local.membership import JoinOptions, LocalClusterOptions, join_cluster, prepare_local_nodes
-from cluster.agents.local.plan_checkout import PlanCheckout
+from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.names import try_lock
 from cluster.agents.page.address import load_or_create_token
 from cluster.cli.local_cluster import LocalServer
@@ -93,7 +93,7 @@ async def test_a_backup_that_is_restored_in_place_is_the_original(home):
     start(home)
     backup, damaged = await copied(home, "backup"), await moved(home)
     backup.top.rename(home.top)
-    assert not start(home) and port(home) == 8101 and find_original(damaged) == home.git_folder
+    assert not start(home) and port(home) == 8101 and find_original_repository(damaged) == home.git_folder
 
 
 async def test_a_linked_worktree_and_a_symbolic_link_are_no_copies(repository, home, tmp_path):
@@ -156,13 +156,16 @@ async def test_a_client_reaches_only_nodes_that_run_in_this_folder_and_follows_t
     async with listening(Desk()) as url:
         home.join(ELSEWHERE, key := Key.generate())
         home.nodes_folder.mkdir()
-        async with open_client(home, key) as patient, open_client(home, key, Policy(budget=0.1)) as hasty:
+        async with (
+            open_repository_client(home, key) as patient,
+            open_repository_client(home, key, Policy(budget=0.1)) as hasty,
+        ):
             home.join(Membership((url,), "atlas"), key)
             with pytest.raises(Unavailable, match="are not running"):
                 await hasty.health()
-            with os.fdopen(try_lock(home.nodes_folder / RUNNING_LOCK)):
+            with os.fdopen(try_lock(home.nodes_folder / RUNNING_LOCK_FILE)):
                 assert (await patient.health())["cluster_id"]
-                home.temporary_lock.write_text(url)  # agents must not begin work on such nodes
+                home.temporary_nodes_lock.write_text(url)  # agents must not begin work on such nodes
                 with pytest.raises(Unavailable, match="are not running"):
                     await hasty.health()
 
@@ -179,7 +182,7 @@ async def test_a_copy_of_a_joined_clone_is_refused_until_the_original_is_gone(ho
     monkeypatch.chdir(copy.top)
     assert f"is a copy of {home.git_folder}" in (await typed("task", "add", "Write it")).stderr
     with pytest.raises(CopiedRepositoryError):
-        open_client(copy, copy.key())
+        open_repository_client(copy, copy.key())
     shutil.rmtree(home.top)
     assert not start(copy)
 
@@ -189,10 +192,10 @@ async def test_a_joined_clone_that_is_moved_keeps_its_plans_and_is_no_copy_of_an
     for each in (home, second):
         with hold_up_lock(each):
             each.join(ELSEWHERE, key)
-    place = (await PlanCheckout.from_home(home)).place
+    place = (await GitPlanFiles.from_home(home)).place
     home = await moved(home)
     assert not start(home)
-    assert (await PlanCheckout.from_home(home)).place == place != (await PlanCheckout.from_home(second)).place
+    assert (await GitPlanFiles.from_home(home)).place == place != (await GitPlanFiles.from_home(second)).place
 
 
 async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, home, tmp_path):
@@ -207,8 +210,12 @@ async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, ho
         home.agent_key_file("ada").touch()
         for each in (copy := await copied(home), home):
             await join_cluster(each, wanted)
-    assert not find_original(copy) and not copy.agent_key_file("ada").exists() and home.agent_key_file("ada").exists()
-    assert [link.readlink() for link in (home.folder / OUTSIDE_KEYS).iterdir()] == [tmp_path / "op.pem"]
+    assert (
+        not find_original_repository(copy)
+        and not copy.agent_key_file("ada").exists()
+        and home.agent_key_file("ada").exists()
+    )
+    assert [link.readlink() for link in (home.folder / OUTSIDE_KEYS_FOLDER).iterdir()] == [tmp_path / "op.pem"]
 
 
 @pytest.mark.parametrize("command", ["status", "health"])

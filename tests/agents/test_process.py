@@ -13,7 +13,7 @@ import pytest
 from cluster.agents import process
 from cluster.agents.interfaces import PreparedCommand
 from cluster.agents.policy.runs import CommandEndCause
-from cluster.agents.process import GAP, OutputFile
+from cluster.agents.process import OMITTED_OUTPUT_NOTICE, OutputFile
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.clock import SystemClock
 
@@ -77,13 +77,13 @@ async def test_the_output_is_kept_as_it_was_printed(sh):
     assert (ended.stop, ended.code) == (CommandEndCause.EXITED, 3)
     assert sh.output.path.read_bytes() == b"one\r\n\x1b[1mtwo\nthr\xff"
     assert sh.lines == ["one", "\x1b[1mtwo", "thr\ufffd"]
-    assert sh.output.tail(2) == "two\nthr\ufffd"
+    assert sh.output.read_sanitized_tail(2) == "two\nthr\ufffd"
 
 
 async def test_commands_append_in_turn(sh):
     assert (await sh.run("echo one; cat")).succeeded
     await sh.run("echo two")
-    assert sh.lines == ["one", "two"] and sh.output.tail() == "one\ntwo"
+    assert sh.lines == ["one", "two"] and sh.output.read_sanitized_tail() == "one\ntwo"
 
 
 async def test_a_signal_is_no_exit_code(sh):
@@ -179,12 +179,12 @@ async def test_a_flood_keeps_its_beginning_and_its_end(sh, small, monkeypatch, f
         f"echo first; {flood} | head -c 20000000; echo; echo over; until test -e go; do sleep 0.01; done; echo last"
     )
     running = asyncio.ensure_future(sh.run(script))
-    await sh.until(lambda: sh.output.raw_tail().endswith("over\n") or not has_holes)
+    await sh.until(lambda: sh.output.read_raw_tail().endswith("over\n") or not has_holes)
     await sh.until(lambda: sh.output.path.stat().st_blocks * 512 <= 2 * process.LOG_BYTES_MAX)
     (sh.folder / "go").touch()
     assert (await running).succeeded
     kept = sh.output.path.read_bytes()
-    assert len(kept) <= process.LOG_BYTES_MAX and kept.startswith(b"first\n") and kept.count(GAP) == 1
+    assert len(kept) <= process.LOG_BYTES_MAX and kept.startswith(b"first\n") and kept.count(OMITTED_OUTPUT_NOTICE) == 1
     assert max(map(len, sh.lines), default=0) <= process.LINE_BYTES_MAX
     if has_holes:  # without them, what is printed at the moment of the cut is lost
         assert kept.endswith(b"over\nlast\n") and sh.lines[-2:] == ["over", "last"]
@@ -197,12 +197,12 @@ async def test_an_endless_line_is_cut_and_the_next_is_whole(sh, small):
 
 async def test_the_tail_does_not_begin_within_a_line(sh):
     await sh.run("echo 'do not APPROVE'; echo bye")
-    assert sh.output.raw_tail(len("APPROVE\nbye\n")) == "bye\n"
+    assert sh.output.read_raw_tail(len("APPROVE\nbye\n")) == "bye\n"
 
 
 async def test_output_survives_the_deletion_of_its_file(sh):
     await sh.run("echo one; rm -r logs; echo two")
-    assert sh.output.tail() == "one\ntwo"
+    assert sh.output.read_sanitized_tail() == "one\ntwo"
 
 
 @linux

@@ -8,7 +8,7 @@ from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status.result import summarize_untaken_work
 from cluster.agents.receipts.audit import AuditRequirements, audit_history
-from cluster.agents.receipts.history import read_history
+from cluster.agents.receipts.history import read_audited_history
 from cluster.agents.revert.request import revert_task
 from cluster.agents.take.outstanding import read_outstanding_work
 from cluster.agents.take.taker import TakeOptions
@@ -47,7 +47,7 @@ async def test_untaken_work_is_carried_to_a_rebuilt_target_and_can_be_taken(stor
     ).split()
     assert (one.removed, has_receipt(story, one.merged), has_receipt(story)) == (True, False, True)
     found = audit_history(
-        await read_history(story.atlas.path, [DEFAULT_TARGET_BRANCH]),
+        await read_audited_history(story.atlas.path, [DEFAULT_TARGET_BRANCH]),
         {story.board("pam").client.principal: None},
         AuditRequirements(),
     )
@@ -129,7 +129,7 @@ async def test_a_target_that_loses_the_work_gets_it_back_and_a_reset_drops_it(st
     resetter = TargetResetter(home, GitMergeRepository(home, story.clock), *await board.read_with_queue())
     reset = await resetter.plan(story.base, drop=False)
     assert (reset.reopened, reset.dropped) == ((), ("one",))
-    await resetter.carry_out(reset, board)
+    await resetter.carry_out_reset(reset, board)
     assert await story.states() == {"one": "DROPPED"} and story.files(*reset.backups) == {"one"}
 
 

@@ -35,7 +35,7 @@ from cluster.chaos.programs import UnsupportedOnMachine
 from cluster.chaos.proxies import LinkProxies
 from cluster.chaos.result import ChaosResult, RoleSample
 from cluster.chaos.traffic import extract_history_fields
-from cluster.storage.snapshot_install import CURRENT_NAME
+from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME
 from swoosh.client import Accepted, Refused, Unknown
 from swoosh.outcome import Code
 
@@ -305,7 +305,7 @@ def test_one_bit_of_what_was_written_flips(home: Path) -> None:
 def test_an_old_copy_comes_back_whole(home: Path, tmp_path: Path) -> None:
     keep(home, tmp_path / "copy")
     (home / "store").rename(home / "store-2")  # as after a snapshot was installed
-    (home / CURRENT_NAME).write_text("store-2")
+    (home / CURRENT_STORE_FILE_NAME).write_text("store-2")
     (home / "store-2" / "000004.log").write_bytes(b"newer")
     assert "000004.log" in flip(home, StoreFileKind.WAL, random.Random(1))
     put_back(home, tmp_path / "copy")

@@ -146,7 +146,7 @@ def test_a_node_s_keys_may_have_no_passphrase(cluster: Path, tmp_path: Path) -> 
         (config.TLS_KEY_FILE_NAME, settings.load_peer_credentials),
         ("node.pem.age", settings.load_node_key),
     ):
-        (home / name).write_bytes(secret_files.encrypt_for_recipients(pem, [settings.vault.read_recipient()]))
+        (home / name).write_bytes(secret_files.encrypt_for_recipients(pem, [settings.vault.read_public_recipient()]))
         with pytest.raises(config.Misconfigured, match="has a passphrase; remove it with openssl pkey"):
             read()
 

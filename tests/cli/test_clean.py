@@ -11,7 +11,7 @@ from cluster.agents.home import Membership, open_cached_clone
 from cluster.agents.local.cleaning import removal
 from cluster.agents.local.cleaning.items import Removability
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.names import try_lock, try_lock_name
+from cluster.agents.names import try_lock, try_lock_agent_name
 from cluster.agents.workspace import location
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Key
@@ -138,7 +138,10 @@ async def test_a_task_that_is_taken_up_again_during_the_question_keeps_everythin
 async def test_a_left_workspace_is_saved_and_a_used_one_stays(user):
     left, used, home = await user.open(), await user.open(agent=BOB, task="lexer"), await user.home()
     inside(left, "echo work > new")
-    cache, lock = (await user.workspaces()).root / caches.FOLDER, try_lock_name(home.folder / "agents", "bob")
+    cache, lock = (
+        (await user.workspaces()).root / caches.CACHE_STORAGE_FOLDER,
+        try_lock_agent_name(home.folder / "agents", "bob"),
+    )
     (cache / "modules").mkdir(parents=True)
     await clean(user.top, "--yes", "--unmerged")
     assert used.folder.exists() and not left.folder.exists() and not list(cache.parent.glob("_caches*"))
@@ -192,7 +195,7 @@ async def test_a_clone_stays_while_its_merger_has_nothing_to_do(user):
 async def test_a_repository_that_has_moved_keeps_its_workspaces_in_use(user):
     workspace, home = await user.open(), await user.home()
     home.register()
-    lock, moved = try_lock_name(home.folder / "agents", "ada"), user.top.rename(user.folder / "moved")
+    lock, moved = try_lock_agent_name(home.folder / "agents", "ada"), user.top.rename(user.folder / "moved")
     await clean(moved, "--yes", "--unmerged")
     assert workspace.folder.exists()
     os.close(lock)

@@ -17,11 +17,11 @@ import pytest
 
 from cluster import config
 from cluster.cli.init import PEER_PORT_OFFSET
-from cluster.cli.inspect import ClusterHealth, ClusterSurvey, print_status, survey_endpoints
+from cluster.cli.inspect import ClusterHealth, ClusterSurvey, print_cluster_status, survey_endpoints
 from cluster.cli.serve import check_startup_requirements, replace_store
 from cluster.runtime import exits
 from cluster.storage.kv import RocksKeyValue
-from cluster.storage.store import ORIGIN, Store
+from cluster.storage.store import INITIAL_POSITION, Store
 from cluster.storage.sync_marker import FileWitness
 from swoosh import genesis, principal, signing
 from swoosh.client import Key
@@ -101,7 +101,7 @@ def test_each_new_node_has_a_store_with_only_the_genesis(made: Path) -> None:
         assert settings.load_genesis().nodes == ("node-1", "node-2", "node-3")
         kv, witness = RocksKeyValue.open(settings.store_path), FileWitness.open(settings.witness_path)
         store = Store(kv)
-        assert store.position() == ORIGIN
+        assert store.position() == INITIAL_POSITION
         cluster = store.project(CLUSTER)
         assert cluster is not None
         hashes.add(cluster.state_hash)
@@ -251,7 +251,7 @@ def test_status_names_the_missing_nodes_if_there_is_no_majority(capsys: pytest.C
     alone = report("n2", leader=None)
     for peer in alone["consensus"]["peers"]:
         peer["reachable"] = False
-    print_status(surveyed(alone))
+    print_cluster_status(surveyed(alone))
     said = capsys.readouterr()
     assert "NO MAJORITY: n1, n3 cannot be reached." in (said.out + said.err).replace("\n", " ")
 
@@ -287,7 +287,7 @@ def test_agreement_counts_equal_states_at_equal_indices() -> None:
 
 
 def test_status_shows_a_silent_node_as_the_leader_reports_it(capsys: pytest.CaptureFixture[str]) -> None:
-    print_status(surveyed(report("n1"), report("n2"), silent=1))
+    print_cluster_status(surveyed(report("n1"), report("n2"), silent=1))
     out, err = capsys.readouterr()
     lines = out.splitlines()
     assert lines[0].split() == [

@@ -25,7 +25,7 @@ from cluster.providers.environment import EffectReceiverSettings
 from cluster.providers.kaching import KachingSettings
 from cluster.providers.mcp import McpServerSettings, McpSettings
 from cluster.providers.slurp import SlurpSettings
-from cluster.providers.whoosh_settings import CLOSED
+from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS
 from cluster.runtime import exits
 from cluster.runtime.clock import ShiftedClock, SystemClock
 from cluster.runtime.randomness import SeededEntropy
@@ -56,7 +56,7 @@ def test_load_reads_what_init_writes(file: Path) -> None:
     assert found.genesis_path.resolve() == file.parent.parent / "genesis.json"
     assert found.store_path == file.parent / "store"
     assert found.timing.election_min == 0.5
-    assert (found.notices, found.whoosh, found.trusted_proxies) == ((), CLOSED, ())
+    assert (found.notices, found.whoosh, found.trusted_proxies) == ((), DISABLED_WHOOSH_SETTINGS, ())
 
 
 def test_variable_overrides_the_file(file: Path) -> None:
@@ -119,7 +119,7 @@ def test_port_alone_is_valid_for_listening_but_not_for_a_member(file: Path) -> N
 
 def test_identity_from_systemd_may_be_group_readable(file: Path, tmp_path: Path) -> None:
     """systemd gives such a file mode 0440 and an access list that admits only the user of the unit."""
-    identity, _ = secret_files.generate_identity()
+    identity, _ = secret_files.generate_age_identity()
     loaded = tmp_path / "credentials" / "age.key"
     loaded.parent.mkdir()
     write_private_file(loaded, identity)
@@ -129,12 +129,12 @@ def test_identity_from_systemd_may_be_group_readable(file: Path, tmp_path: Path)
         found = config.load_config(file, variables).vault
         if refused:
             with pytest.raises(SecretError, match="readable by others"):
-                found.read_recipient()
+                found.read_public_recipient()
         else:
-            assert found.read_recipient().startswith("age1")
+            assert found.read_public_recipient().startswith("age1")
     loaded.chmod(0o440)
     with pytest.raises(SecretError, match="readable by others"):
-        config.load_config(file, {"SWOOSH_IDENTITY": str(loaded)}).vault.read_recipient()
+        config.load_config(file, {"SWOOSH_IDENTITY": str(loaded)}).vault.read_public_recipient()
 
 
 def test_unknown_variable_gives_a_notice(file: Path) -> None:

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from click.testing import Result
 
-from cluster.providers.hmmm_votes import PROPOSAL, is_signed, parse_message
+from cluster.providers.hmmm_votes import PROPOSAL_MESSAGE_TYPE, has_valid_vote_signature, parse_hmmm_message
 from swoosh.quorum import SubmittedVote
 from swoosh.state import Council, as_project
 from tests.cli.conftest import key_file
@@ -55,7 +55,7 @@ async def office(tmp_path: Path) -> AsyncIterator[Office]:
 
 
 def vote_of(line: str) -> SubmittedVote:
-    found = parse_message(json.loads(line))
+    found = parse_hmmm_message(json.loads(line))
     assert isinstance(found, SubmittedVote)
     return found
 
@@ -70,7 +70,7 @@ async def test_an_elector_is_shown_the_motion_before_signing(office: Office) -> 
     for seen in (on.member_set_hash, "lead: al", KEYS["agent"].principal, "election 1"):
         assert seen in done.stderr
     vote = vote_of(done.stdout)
-    assert is_signed(vote) and on.objection(vote) is None
+    assert has_valid_vote_signature(vote) and on.objection(vote) is None
     refused = await office.swoosh("council", "vote", key="ed", stdin="n\n")
     assert refused.exit_code == 1 and refused.stdout == ""
 
@@ -163,7 +163,7 @@ def told(done: Result) -> list[dict[str, Any]]:
 
 async def test_saved_messages_can_be_sent_repeatedly(office: Office) -> None:
     path = office.keys / "topic.jsonl"
-    created = message(office.desk.created("apollo"), type=PROPOSAL)
+    created = message(office.desk.created("apollo"), type=PROPOSAL_MESSAGE_TYPE)
     path.write_text(
         await office.vote("ed") + "\n" + json.dumps({"type": "hmmm.message"}) + "\n" + json.dumps(created) + "\n"
     )

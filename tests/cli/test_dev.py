@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from chaos.live import find_free_base_port
-from cluster.agents.connecting import RUNNING_LOCK
+from cluster.agents.connecting import RUNNING_LOCK_FILE
 from cluster.agents.home import Home, Membership, config_folder
 from cluster.agents.local import dev_record, node_ports
 from cluster.agents.local.throwaway import create_throwaway_folder, remove_abandoned_folders
@@ -194,7 +194,7 @@ def test_a_kept_cluster_has_private_keys_and_keeps_its_ports_unless_others_are_n
     assert keys.items() <= contents(folder).items()
     with socket.create_server(("127.0.0.1", second)), pytest.raises(OSError, match="choose another one with --port"):
         port_after_start(None)
-    with open(try_lock(folder / RUNNING_LOCK)), pytest.raises(OSError, match="another `swoosh dev` is using"):
+    with open(try_lock(folder / RUNNING_LOCK_FILE)), pytest.raises(OSError, match="another `swoosh dev` is using"):
         port_after_start(first)
 
 

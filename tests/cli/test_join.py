@@ -73,7 +73,7 @@ async def test_it_clones_makes_a_key_and_reads_without_the_nodes_token(team):
     assert "invitation for registrar (24 h left)" in (await team.admin("identity", "list")).stdout
     await joins(invitation)
     home = await find_home(team.folder / "atlas")
-    assert home.remote == "origin" and ADMIN.principal in home.trusted_keys()
+    assert home.remote == "origin" and ADMIN.principal in home.list_trusted_keys()
     async with home.membership().open_client(home.key()) as client:
         agent, name = await home.register_agent("claude-1", client, "atlas")
     assert {key: each.name for key, each in team.keys().items()} == {

@@ -13,7 +13,7 @@ from cluster.cli import certs, keys
 from cluster.cli.init import Plan, create
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
-from cluster.security.secret_files import SecretError, Vault, generate_identity, read_recipients_file
+from cluster.security.secret_files import SecretError, SecretFileDecryptor, generate_age_identity, read_recipients_file
 from tests.helpers.full_disk import sync_no_directories
 from tests.helpers.users import NOBODY, give_all, needs_root
 
@@ -43,24 +43,24 @@ def test_a_new_node_has_no_unencrypted_secrets(home: Path) -> None:
 
 
 def test_the_offline_identity_opens_every_secret_of_every_node(home: Path) -> None:
-    offline = Vault(home.parent / "offline.key")
+    offline = SecretFileDecryptor(home.parent / "offline.key")
     assert {path.name for path in keys.list_sealed_files(home)} == {"node.pem.age", "node.key.age"}
     for path in keys.list_sealed_files(home):
         assert offline.decrypt_file(path).startswith(b"-----BEGIN PRIVATE KEY")
 
 
 def test_recipients_are_listed_and_checked(home: Path) -> None:
-    own = Vault(home / "age.key").read_recipient()
+    own = SecretFileDecryptor(home / "age.key").read_public_recipient()
     shown = swoosh_keys("recipients", home, "-o", "json")
     assert shown.exit_code == 0 and own in shown.stdout and "node.pem.age" in shown.stdout
-    (home / "recipients.txt").write_text(Vault(home.parent / "offline.key").read_recipient())
+    (home / "recipients.txt").write_text(SecretFileDecryptor(home.parent / "offline.key").read_public_recipient())
     assert swoosh_keys("recipients", home).exit_code != 0, "this node is not among them"
 
 
 def test_a_file_is_sealed_next_to_the_original_without_overwriting(home: Path) -> None:
     (home / "tokens").write_text("canary-7f3a")
     assert swoosh_keys("seal", home / "tokens").exit_code == 0
-    assert Vault(home / "age.key").decrypt_text_file(home / "tokens.age") == "canary-7f3a"
+    assert SecretFileDecryptor(home / "age.key").decrypt_text_file(home / "tokens.age") == "canary-7f3a"
     again = swoosh_keys("seal", home / "tokens")
     assert again.exit_code != 0 and "canary" not in again.output
 
@@ -73,20 +73,26 @@ def test_a_rotation_changes_the_recipients_and_not_the_secrets(home: Path) -> No
     (home / "old.key").chmod(0o600)
     for path in keys.list_sealed_files(home):
         with pytest.raises(SecretError):
-            Vault(home / "old.key").decrypt_file(path)
-        Vault(home.parent / "offline.key").decrypt_file(path)
-    assert read_recipients_file(home / "recipients.txt")[0] == Vault(home / "age.key").read_recipient()
+            SecretFileDecryptor(home / "old.key").decrypt_file(path)
+        SecretFileDecryptor(home.parent / "offline.key").decrypt_file(path)
+    assert (
+        read_recipients_file(home / "recipients.txt")[0]
+        == SecretFileDecryptor(home / "age.key").read_public_recipient()
+    )
     assert swoosh_keys("recipients", home).exit_code == 0
 
 
 def test_a_rotation_keeps_every_other_recipient(home: Path) -> None:
-    offline = Vault(home.parent / "offline.key").read_recipient()
-    _, spare = generate_identity()
-    own = Vault(home / "age.key").read_recipient()
+    offline = SecretFileDecryptor(home.parent / "offline.key").read_public_recipient()
+    _, spare = generate_age_identity()
+    own = SecretFileDecryptor(home / "age.key").read_public_recipient()
     for listed, kept in (([offline, own, spare], [offline, spare]), ([offline], [offline])):
         (home / "recipients.txt").write_text("\n".join(listed))
         assert swoosh_keys("rotate", home).exit_code == 0
-        assert read_recipients_file(home / "recipients.txt") == [Vault(home / "age.key").read_recipient(), *kept]
+        assert read_recipients_file(home / "recipients.txt") == [
+            SecretFileDecryptor(home / "age.key").read_public_recipient(),
+            *kept,
+        ]
 
 
 def test_a_linked_file_is_replaced_where_it_lies(home: Path) -> None:
@@ -158,7 +164,7 @@ def test_a_replaced_file_stays_readable_for_its_group(home: Path) -> None:
 def test_a_node_starts_after_an_interrupted_rotation(home: Path, step: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Two secrets sealed for both, the identity, two secrets for the new one alone, the list: six writes."""
     before, write, left = works(home), keys.replace_file_keeping_owner, step
-    offline = Vault(home.parent / "offline.key").read_recipient()
+    offline = SecretFileDecryptor(home.parent / "offline.key").read_public_recipient()
 
     def broken_off(path: Path, data: bytes) -> None:
         nonlocal left
@@ -173,10 +179,13 @@ def test_a_node_starts_after_an_interrupted_rotation(home: Path, step: int, monk
     monkeypatch.setattr(keys, "replace_file_keeping_owner", write)
     assert swoosh_keys("rotate", home).exit_code == 0
     assert works(home) == before
-    assert read_recipients_file(home / "recipients.txt") == [Vault(home / "age.key").read_recipient(), offline]
+    assert read_recipients_file(home / "recipients.txt") == [
+        SecretFileDecryptor(home / "age.key").read_public_recipient(),
+        offline,
+    ]
 
 
 def test_an_identity_is_made_with_a_separate_option(tmp_path: Path) -> None:
     made = swoosh_keys("new", tmp_path / "spare.key", "--age", "-o", "json")
-    assert Vault(tmp_path / "spare.key").read_recipient() in made.stdout
+    assert SecretFileDecryptor(tmp_path / "spare.key").read_public_recipient() in made.stdout
     assert swoosh_keys("new", tmp_path / "spare.key", "--age").exit_code != 0

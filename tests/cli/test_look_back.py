@@ -10,7 +10,7 @@ import pytest
 from click.testing import Result
 
 from cluster.integrity.earlier_state import ReplayedStep
-from cluster.node.look_back import LATEST, PastState
+from cluster.node.look_back import LATEST_LOG_POSITION, PastState
 from cluster.storage.history import LogMark
 from cluster.storage.kv import RocksKeyValue
 from swoosh.outcome import FieldChange
@@ -69,7 +69,7 @@ async def test_the_time_in_the_log_names_the_state_after_that_step(operator: Ope
 
     day, _, hour = time[:19].partition("T")
     for text, mark in (
-        (record["hlc"], LogMark(int(index), LATEST)),
+        (record["hlc"], LogMark(int(index), LATEST_LOG_POSITION)),
         (f"{day} {hour} UTC", LogMark(int(index), record["timestamp"] // 1_000_000 * 1_000_000)),
     ):
         assert (await operator.run("state", "--project", "apollo", "--at", text)).exit_code == 0

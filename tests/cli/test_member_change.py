@@ -31,20 +31,20 @@ def test_a_new_node_shares_the_secrets_of_a_member_but_no_key(files):
     )
     file = files.get_config_path("node-1")
     file.write_text(set_toml_keys(file.read_text(), "http", {"read_tokens": "tokens.age"}))
-    files.make_node("new", HTTP, key, like="node-1", members=MEMBERS)
+    files.create_node_directory("new", HTTP, key, like="node-1", members=MEMBERS)
     made = config.load_config(files.get_config_path("new"), {})
     assert (made.read_tokens, made.members, made.file.http.listen) == (("reader",), MEMBERS, ":8080")
     assert store_files.diagnose_store(made).rejoining and files.read_node_principal("new", HTTP) == key.principal
     assert files.list_shared_secrets("new") == ["http.read_tokens"]
-    assert secret_files.Vault(files.path / "offline.key").decrypt_file(made.key_path) == key.pem()
+    assert secret_files.SecretFileDecryptor(files.path / "offline.key").decrypt_file(made.key_path) == key.pem()
     with pytest.raises(secret_files.SecretError):
-        secret_files.Vault(old / "age.key").decrypt_file(made.key_path)
+        secret_files.SecretFileDecryptor(old / "age.key").decrypt_file(made.key_path)
 
 
 def test_a_node_that_cannot_be_made_leaves_nothing(files):
     (files.path / "ca.key").unlink()
     with pytest.raises(config.Misconfigured, match="needs a certificate"):
-        files.make_node("new", HTTP, Key.generate(), like="node-1", members=MEMBERS)
+        files.create_node_directory("new", HTTP, Key.generate(), like="node-1", members=MEMBERS)
     assert not list(files.path.glob("*new*"))
 
 

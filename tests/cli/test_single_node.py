@@ -34,7 +34,7 @@ class Place:
 
     def start(self) -> NodeConfig:
         """As far as `serve` has a configuration."""
-        return single_node.load_or_create_config(ManualClock(), SystemEntropy())
+        return single_node.load_or_create_single_node_config(ManualClock(), SystemEntropy())
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from cluster.agents.interfaces import AgentIdentity
-from cluster.agents.names import try_lock_name
+from cluster.agents.names import try_lock_agent_name
 from swoosh.hashing import digest
 from tests.cli.boards import WORK, home, new_repository, step
 from tests.cli.conftest import key_file
@@ -172,6 +172,6 @@ async def test_the_list_ends_with_what_needs_the_user(operator, step, home):
 
 
 async def test_stop_names_the_agents_that_it_leaves_running(operator, step, home):
-    os.close(try_lock_name(home.folder / "agents", "bob"))
-    with os.fdopen(try_lock_name(home.folder / "agents", "ada")):
+    os.close(try_lock_agent_name(home.folder / "agents", "bob"))
+    with os.fdopen(try_lock_agent_name(home.folder / "agents", "ada")):
         assert "are still running: ada. To stop them" in (await typed("stop")).stderr

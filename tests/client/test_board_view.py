@@ -106,7 +106,7 @@ def assert_same(read, whole):
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(seed, monkeypatch):
-    monkeypatch.setattr(boards, "VERSIONS_MAX", 3)
+    monkeypatch.setattr(boards, "BOARD_VERSIONS_MAX", 3)
     monkeypatch.setattr(board_view, "READS_BEFORE_BOARD_ROUTE_RETRY", 2)
     node, chance, earlier, backup = Node(), random.Random(seed), [], None
     readers = [Board(sdk(node, "op"), PROJECT) for _ in range(3)]
@@ -115,7 +115,7 @@ async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(se
             node.random_step(chance)
         node.is_old = chance.random() < 0.05
         if chance.random() < 0.05:
-            node.versions = boards.BoardVersions()
+            node.versions = boards.BoardVersionCache()
         if step == 70:
             backup = node.solo.fork()
         elif step == 100:
@@ -247,7 +247,7 @@ async def test_readers_share_a_request_but_none_that_began_before_they_asked():
 
 
 async def test_requests_that_come_while_a_node_lists_a_large_board_get_all_of_it(monkeypatch):
-    monkeypatch.setattr(boards, "SLICE", 1)
+    monkeypatch.setattr(boards, "TASKS_PER_SLICE", 1)
     desk = Desk()
     desk.begins("default")
     async with listening(desk) as url, Client([url], key=Key(KEYS["operator"].private)) as client:

@@ -9,7 +9,7 @@ from swoosh import limits
 from swoosh.outcome import Accepted, Code
 from swoosh.regions.board.attempts import REASON_CHARS_KEPT
 from swoosh.regions.board.dependencies import depends_on
-from swoosh.regions.board.returns import LOST_LEASES_FREE
+from swoosh.regions.board.returns import FREE_LOST_LEASES_MAX
 from tests.helpers.charts import released_chart
 from tests.helpers.story import Story
 
@@ -106,7 +106,7 @@ def test_reviews_do_not_hide_lost_leases():
     """Otherwise a task that crashes its agents could be tried for ever."""
     story = Story(the_chart())
     review = {"role": "review", "agent": "bo", "outcome": "failed", "started_ms": 0, "attempt": {"number": 1}}
-    for _ in range(LOST_LEASES_FREE + 1):
+    for _ in range(FREE_LOST_LEASES_MAX + 1):
         story.claims("alice")
         story.solo.tick(60_000)
         story.does("n1", "TASK_RETURNED", reason="not heard in time")
@@ -172,7 +172,7 @@ def test_the_guarantees_hold_in_a_random_history(seed):
             assert signer == "op" or not (before.holds and after.state == "ACCEPTED")
         is_fault = "failed" in (*inputs, inputs.get("outcome")) or inputs.get("verdict") == "reject"
         if signer != "op" or transition != "TASK_REOPENED":
-            keeps_crashing = signer == "n1" and lost_in_a_row[name] > LOST_LEASES_FREE
+            keeps_crashing = signer == "n1" and lost_in_a_row[name] > FREE_LOST_LEASES_MAX
             assert after.failures - before.failures == (is_fault or keeps_crashing), (transition, inputs)
         assert not any(depends_on(story.tasks, other, name) for other in after.after)
     assert story.solo.source.project("default") == story.solo.machine.project("default"), "it is not stored as it is"

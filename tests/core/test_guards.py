@@ -4,7 +4,7 @@ import pytest
 
 from chaos.workload.solo import Solo, the_chart
 from cluster.config import packaged_chart
-from cluster.shhh.policy import FindingAction, Severity, decode_policy
+from cluster.shhh.policy import FindingAction, SecretSeverity, decode_policy
 from swoosh.catalog import GUARDS
 from swoosh.guards import explain_missing_permission, is_blocking_severity
 
@@ -24,7 +24,7 @@ def test_a_policy_key_that_also_serves_a_program_releases_nothing(other: str) ->
 
 
 def test_severities_mean_what_they_mean_in_a_policy() -> None:
-    for severity in Severity:
+    for severity in SecretSeverity:
         rule = {"name": "r", "severity": severity, "tags": ["secret"], "patterns": ["acme_[a-z]{8}"]}
         verdict = decode_policy({"version": "1", "rules": [rule]}).verdicts["r"]
         assert is_blocking_severity(severity) is (verdict is FindingAction.QUARANTINE)

@@ -57,8 +57,8 @@ def test_each_key_gets_what_the_one_before_may_give(team):
     letter, grace, agent = map(team.entry, ("letter", "grace", "claude-1"))
     assert (grace.name, grace.roles, grace.projects) == ("grace", ("operator", "registrar"), (CLUSTER, "default"))
     assert (agent.name, agent.roles, agent.projects) == ("claude-1-grace", ("agent",), ("default",))
-    assert delegation.may_register(letter, grace) and delegation.may_register(grace, agent)
-    assert not delegation.may_register(letter, agent) and not delegation.may_register(agent, agent)
+    assert delegation.may_register_key(letter, grace) and delegation.may_register_key(grace, agent)
+    assert not delegation.may_register_key(letter, agent) and not delegation.may_register_key(agent, agent)
 
 
 def test_an_invitation_works_once_and_the_same_join_may_be_repeated(team):

@@ -91,7 +91,7 @@ def test_any_bytes_are_an_entry_or_corrupt(data: bytes) -> None:
 
 
 def test_the_records_of_a_project_are_one_chain() -> None:
-    wal.check_chain(records(), state_pre_hash=state.EMPTY_PROJECT_STATE_HASH)
+    wal.check_record_chain(records(), state_pre_hash=state.EMPTY_PROJECT_STATE_HASH)
     decoded = [wal.decode_wal_record(data) for data in records()]
     assert [record.seq for record in decoded] == list(range(1, len(decoded) + 1))
     assert decoded[-1].state_post_hash == lived().head("atlas")
@@ -99,7 +99,7 @@ def test_the_records_of_a_project_are_one_chain() -> None:
 
 
 def test_a_later_part_of_the_chain_can_be_checked_alone() -> None:
-    wal.check_chain(records()[5:], prev_record_hash=wal.compute_record_hash(records()[4]))
+    wal.check_record_chain(records()[5:], prev_record_hash=wal.compute_record_hash(records()[4]))
 
 
 def broken_at(position: int, **changes: Any) -> list[bytes]:
@@ -122,7 +122,7 @@ def broken_at(position: int, **changes: Any) -> list[bytes]:
 )
 def test_a_broken_chain_is_refused_with_the_place_of_the_fault(chain: Any, reason: str) -> None:
     with pytest.raises(CorruptDataError, match=reason):
-        wal.check_chain(chain())
+        wal.check_record_chain(chain())
 
 
 # --- Decision Records -------------------------------------------------------------------------------------------------
@@ -211,7 +211,7 @@ def test_a_transition_writes_only_the_rows_it_changed() -> None:
 # --- submissions ------------------------------------------------------------------------------------------------------
 
 
-def handed_over() -> list[submission.SubmissionRecord]:
+def handed_over() -> list[submission.SlurpSubmissionRecord]:
     """The submissions of a new project: two in one window."""
     solo = Solo(the_chart())
     solo.project = "atlas"

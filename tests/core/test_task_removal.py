@@ -11,7 +11,7 @@ from swoosh.catalog import INPUTS
 from swoosh.hashing import hash_entries
 from swoosh.outcome import Accepted, Code, Refused
 from swoosh.principal import WHOOSH_CALLER_PREFIX
-from swoosh.regions.board.removal import removable
+from swoosh.regions.board.removal import iter_removable_tasks
 from swoosh.state import BoardTask, Goal, PlanOrigin
 from tests.helpers.removal import expire, remove_finished
 from tests.helpers.story import Story
@@ -69,7 +69,7 @@ def story():
 
 
 def left(story):
-    return sorted(name for name, _ in removable(story.solo.regions().tasks))
+    return sorted(name for name, _ in iter_removable_tasks(story.solo.regions().tasks))
 
 
 def test_no_text_stays_and_the_record_has_the_hash_of_what_has_left(story):

@@ -15,7 +15,7 @@ from cluster.http.health import collect_node_gauges
 from cluster.network.outbound import OutboundCall, OutboundRules, Reply, UnreachableError
 from cluster.node.parts import NodeIntervals
 from cluster.providers.bubble import BubbleSettings
-from cluster.providers.policy import PolicyInForce
+from cluster.providers.policy import PolicyFactProvider
 from cluster.providers.provider import Provider
 from cluster.providers.system import ProviderContext
 from cluster.runtime.randomness import SeededEntropy
@@ -76,7 +76,7 @@ class DeadSink:
 
 def providers(host: NodeHost, rules: OutboundRules, store: Store) -> Iterator[Provider]:
     """The policy in force, and an outbox whose sink is dead."""
-    yield PolicyInForce(Scanner(BUILT_IN))
+    yield PolicyFactProvider(Scanner(BUILT_IN))
     node = ProviderContext("n1", "c", DeadSink(), SeededEntropy(1), store, nothing_redacted)
     yield from BubbleSettings(url="http://sink.test/records").create_providers(node)
 

@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 
 from chaos.live import find_free_port
-from cluster.agents.workspace.setup import SETUP_COPIED_NOTE
+from cluster.agents.workspace.setup import SETUP_CACHE_HIT_NOTE
 from tests.ecosystems.projects import PROJECTS
 from tests.helpers import scripted_claude
 from tests.helpers.web import served
@@ -82,7 +82,7 @@ async def test_good_work_is_merged_and_broken_work_is_not(user, tmp_path, name, 
         assert merged == {"good"}
         assert "Warning" not in said and "gives broken back" in said
         logs = user.top / ".git" / "swoosh" / "logs"
-        assert (SETUP_COPIED_NOTE in (logs / "good.1.setup.log").read_text()) == project.is_kept
+        assert (SETUP_CACHE_HIT_NOTE in (logs / "good.1.setup.log").read_text()) == project.is_kept
 
         await user.sh("swoosh clean --yes")
         assert {each.name for each in user.home.iterdir()} <= NOT_BY_TOOLS
@@ -105,6 +105,6 @@ async def test_packages_are_downloaded_once_for_twelve_tasks(user, tmp_path, nam
     assert merged == tasks.keys()
     assert set(downloads.values()) == {1}, downloads
     runs = [
-        log.name for log in user.top.glob(".git/swoosh/logs/*.setup.log") if SETUP_COPIED_NOTE not in log.read_text()
+        log.name for log in user.top.glob(".git/swoosh/logs/*.setup.log") if SETUP_CACHE_HIT_NOTE not in log.read_text()
     ]
     assert runs == ["trial.1.setup.log"]

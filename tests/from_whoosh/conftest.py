@@ -17,9 +17,9 @@ from cluster.from_whoosh.plugin import Plugin
 from cluster.from_whoosh.record import ComparisonRecord
 from cluster.from_whoosh.simulated import EVENT_KIND_BY_PATH, SimulatedWhoosh, WhooshFaultSettings
 from cluster.from_whoosh.simulated_records import WhooshDatabase, WhooshWriteRequest
-from cluster.http.members import MemberReports
+from cluster.http.members import MemberReportCollector
 from cluster.network.outbound import OutboundHttpTransport
-from cluster.providers.whoosh_settings import CLOSED
+from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS
 from cluster.runtime.clock import ManualClock
 from tests.helpers.desk import CHART
 from tests.http.conftest import Caller, Serve, serving
@@ -77,7 +77,7 @@ class Pair:
     def copy(self, path: str, said: Mapping[str, Any], *, late_ms: int = 0) -> None:
         """Send only the copy of a request, which was made ``late_ms`` ago."""
         event = translate_request(
-            MirroredRequest(self.now_ms - late_ms, "POST", path, msgspec.json.encode(said)), CLOSED
+            MirroredRequest(self.now_ms - late_ms, "POST", path, msgspec.json.encode(said)), DISABLED_WHOOSH_SETTINGS
         )
         self.comparison.add_events([event] if event else [])
 
@@ -122,7 +122,7 @@ async def serve() -> AsyncIterator[Serve]:
     async with serving() as start:
 
         async def settled(desk: Any, peers: Any = None) -> Caller:
-            desk.plugins = [Plugin(desk, MemberReports(desk, peers), sockets, peers)]
+            desk.plugins = [Plugin(desk, MemberReportCollector(desk, peers), sockets, peers)]
             return await start(desk)
 
         yield settled

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.from_whoosh.calls import LATENCY_BUCKETS_MS, CallStats
+from cluster.from_whoosh.calls import LATENCY_BUCKETS_MS, WhooshCallStats
 
 
-def made(*milliseconds: float, failed: int = 0) -> CallStats:
-    calls = CallStats()
+def made(*milliseconds: float, failed: int = 0) -> WhooshCallStats:
+    calls = WhooshCallStats()
     for at, each in enumerate(milliseconds):
         calls = calls.with_call_added(each, failed=at < failed)
     return calls

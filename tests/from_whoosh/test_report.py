@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.from_whoosh.fields import FieldDifference
 from cluster.from_whoosh.record import ComparisonRecord
-from cluster.from_whoosh.report import format_verdict, render_html_report
+from cluster.from_whoosh.report import format_comparison_verdict, render_html_report
 
 HOUR = 3_600_000
 BAD = "<script>alert(1)</script>"
@@ -12,14 +12,17 @@ BAD = "<script>alert(1)</script>"
 
 def test_the_verdict_follows_the_record() -> None:
     record = ComparisonRecord()
-    assert format_verdict(record, HOUR) == "Nothing can be said yet: nothing was compared."
+    assert format_comparison_verdict(record, HOUR) == "Nothing can be said yet: nothing was compared."
     assert (
-        format_verdict(record.with_completed_round(HOUR), HOUR) == "Nothing can be said yet: no request was compared."
+        format_comparison_verdict(record.with_completed_round(HOUR), HOUR)
+        == "Nothing can be said yet: no request was compared."
     )
     record = record.with_compared_events(["council", "execution"]).with_completed_round(HOUR)
-    assert format_verdict(record, 3 * HOUR) == "SWOOSH and WHOOSH have agreed for 2 h. 2 events were compared."
+    assert (
+        format_comparison_verdict(record, 3 * HOUR) == "SWOOSH and WHOOSH have agreed for 2 h. 2 events were compared."
+    )
     gap = record.with_gap(3 * HOUR, "no answer").with_completed_round(3 * HOUR + 1)
-    assert format_verdict(gap, 3 * HOUR) == "The comparison is incomplete: no answer."
+    assert format_comparison_verdict(gap, 3 * HOUR) == "The comparison is incomplete: no answer."
 
 
 def test_the_page_shows_each_difference_and_escapes_every_text() -> None:

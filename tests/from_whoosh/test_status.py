@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from cluster.cli import main
-from cluster.from_whoosh.calls import CallStats
+from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.http.members import MemberReport
 from cluster.network.outbound import UnreachableError
 from cluster.providers.whoosh_settings import WhooshSettings
@@ -25,7 +25,7 @@ HALT = {"sign": "error rate", "value": "19", "source": "failed_percent"}
 class Peers:
     """The other nodes. Those without a count do not answer."""
 
-    def __init__(self, **calls: CallStats) -> None:
+    def __init__(self, **calls: WhooshCallStats) -> None:
         self.calls = calls
 
     async def send(self, peer: str, path: str, body: object) -> tuple[int, bytes]:
@@ -35,14 +35,14 @@ class Peers:
         return 200, msgspec.msgpack.encode(MemberReport("follower", 1, 0, 0, plugin_data=told))
 
 
-async def served(serve: Serve, url: str, **others: CallStats) -> Caller:
+async def served(serve: Serve, url: str, **others: WhooshCallStats) -> Caller:
     """A node of a cluster whose rollout was halted. All parts are switched to SWOOSH."""
     desk = Desk(whoosh=WhooshSettings(legacy_url=url))
     desk.does("@cluster", "ROLLOUT_PLANNED", PLAN, by="admin")
     desk.does("@cluster", "ROLLOUT_HALTED", HALT, by="node")
     ask = await serve(desk, Peers(**others))
     if url:
-        desk.plugins[0].to_whoosh.calls = CallStats(start="a", untold=3, left_to_whoosh=12)
+        desk.plugins[0].to_whoosh.calls = WhooshCallStats(start="a", untold=3, left_to_whoosh=12)
     return ask
 
 
@@ -56,8 +56,8 @@ async def status(ask: Caller, *options: str) -> Result:
 
 async def test_changes_and_calls_of_all_nodes_are_added_up(serve: Serve) -> None:
     others = {
-        "n2": CallStats(start="b", untold=2, left_to_whoosh=5),
-        "n3": CallStats(start="c", untold=1, left_to_whoosh=10),
+        "n2": WhooshCallStats(start="b", untold=2, left_to_whoosh=5),
+        "n3": WhooshCallStats(start="c", untold=1, left_to_whoosh=10),
     }
     ask = await served(serve, URL, **others)
     body = (await ask.get("/rollout")).body
@@ -70,13 +70,13 @@ async def test_changes_and_calls_of_all_nodes_are_added_up(serve: Serve) -> None
 
 
 async def test_a_node_that_does_not_answer_is_named(serve: Serve) -> None:
-    shown = await status(await served(serve, URL, n2=CallStats(start="b", untold=2)))
+    shown = await status(await served(serve, URL, n2=WhooshCallStats(start="b", untold=2)))
     assert "WHOOSH did not take 5 changes" in shown.output
     assert "No answer from n3, so changes and calls there are not counted" in shown.output
 
 
 async def test_once_no_node_has_a_whoosh_it_is_replaced_and_no_stop_sign_counts(serve: Serve) -> None:
-    ask = await served(serve, "", n2=CallStats(), n3=CallStats())
+    ask = await served(serve, "", n2=WhooshCallStats(), n3=WhooshCallStats())
     shown = await status(ask)
     assert shown.exit_code == 0 and "WHOOSH: replaced; SWOOSH answers all callers" in shown.output
     assert "halted" not in shown.output.lower() and "legacy_url" not in shown.output
@@ -88,14 +88,14 @@ async def test_once_no_node_has_a_whoosh_it_is_replaced_and_no_stop_sign_counts(
     ("others", "said"),
     [
         (
-            {"n2": CallStats(start="b"), "n3": CallStats()},
+            {"n2": WhooshCallStats(start="b"), "n3": WhooshCallStats()},
             "none on the node that answered; whoosh.legacy_url is set on n2",
         ),
-        ({"n2": CallStats()}, "none on the nodes that answered"),
+        ({"n2": WhooshCallStats()}, "none on the nodes that answered"),
     ],
 )
 async def test_it_is_not_replaced_while_another_node_may_have_it(
-    serve: Serve, others: dict[str, CallStats], said: str
+    serve: Serve, others: dict[str, WhooshCallStats], said: str
 ) -> None:
     shown = await status(await served(serve, "", **others))
     assert shown.exit_code == 1 and f"WHOOSH: {said}\n" in shown.output
@@ -103,7 +103,7 @@ async def test_it_is_not_replaced_while_another_node_may_have_it(
 
 async def test_a_cluster_that_replaced_nothing_learns_how_to_begin(serve: Serve) -> None:
     desk = Desk()
-    ask = await serve(desk, Peers(n2=CallStats(), n3=CallStats()))
+    ask = await serve(desk, Peers(n2=WhooshCallStats(), n3=WhooshCallStats()))
     shown = await status(ask)
     assert shown.exit_code == 0 and "WHOOSH: none; set whoosh.legacy_url of every node" in shown.output
 

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from chaos.workload.solo import TERM, Solo, the_chart
-from cluster.from_whoosh.calls import CallStats
+from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.legacy import WhooshReadError
 from cluster.from_whoosh.record import ComparisonRecord
 from cluster.from_whoosh.stop_signs import StopSignMonitor
@@ -40,9 +40,9 @@ class Bench:
     def __init__(self) -> None:
         self.solo = Solo(the_chart())
         self.clock = ManualClock(self.solo.now_ms * 1000)
-        self.calls, self.record, self.compares = CallStats(start="n1"), ComparisonRecord(), True
-        self.others: dict[str, CallStats] = {}
-        self.each: Callable[[CallStats], CallStats] = lambda calls: calls.with_call_added(3, failed=False)
+        self.calls, self.record, self.compares = WhooshCallStats(start="n1"), ComparisonRecord(), True
+        self.others: dict[str, WhooshCallStats] = {}
+        self.each: Callable[[WhooshCallStats], WhooshCallStats] = lambda calls: calls.with_call_added(3, failed=False)
         self.signs = StopSignMonitor(lambda: self.record.summary, self._calls)
         self.plan(1)
 
@@ -78,7 +78,7 @@ class Bench:
     def now_ms(self) -> int:
         return self.clock.wall_us() // 1000
 
-    async def _calls(self) -> dict[str, CallStats]:
+    async def _calls(self) -> dict[str, WhooshCallStats]:
         return {calls.start: calls for calls in (self.calls, *self.others.values())}
 
     async def _submit(self, items: Sequence[Item], deadline: float) -> list[Answer]:
@@ -114,9 +114,9 @@ async def test_failing_and_slow_calls_halt_at_the_end_of_the_period() -> None:
             assert (await bench.seconds(3)).sign == sign
 
 
-def with_errors(start: str) -> CallStats:
+def with_errors(start: str) -> WhooshCallStats:
     """The calls of a node that had 19 errors before the plan was signed."""
-    return CallStats(19, (19, *CallStats().took[1:]), start)
+    return WhooshCallStats(19, (19, *WhooshCallStats().took[1:]), start)
 
 
 async def test_old_errors_do_not_count_when_a_node_restarts_or_comes_back() -> None:
@@ -124,7 +124,7 @@ async def test_old_errors_do_not_count_when_a_node_restarts_or_comes_back() -> N
     bench.others = {"n2": with_errors("n2"), "n3": with_errors("n3")}
     async with bench.lead():
         await bench.seconds(2)
-        bench.others["n2"] = CallStats(start="n2 again")
+        bench.others["n2"] = WhooshCallStats(start="n2 again")
         assert (await bench.seconds(2 * PERIOD)).sign == "", "n2 restarted"
         away = bench.others.pop("n3")
         await bench.seconds(2 * PERIOD)
@@ -134,10 +134,10 @@ async def test_old_errors_do_not_count_when_a_node_restarts_or_comes_back() -> N
 
 async def test_new_errors_count_although_another_node_restarts_or_does_not_always_answer() -> None:
     bench = Bench()
-    bench.others = {"n2": with_errors("n2"), "n3": CallStats(start="n3")}
+    bench.others = {"n2": with_errors("n2"), "n3": WhooshCallStats(start="n3")}
     async with bench.lead():
         await bench.seconds(2)
-        bench.others["n2"] = CallStats(start="n2 again")
+        bench.others["n2"] = WhooshCallStats(start="n2 again")
         slow = bench.others.pop("n3")
         await bench.seconds(2)
         bench.others["n3"] = slow.with_call_added(3, failed=True)

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from cluster.network.outbound import OutboundBlocked, OutboundCall, Reply
-from cluster.providers.backbeat import PACE_SECONDS, Backbeat, BackbeatSettings
+from cluster.providers.backbeat import FRAME_PAUSE_SECONDS, BackbeatProvider, BackbeatSettings
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.entry import Item
 from swoosh.outcome import Answer
-from swoosh.windows import BEAT_SUBJECT
+from swoosh.windows import BEAT_FACT_SUBJECT
 from tests.helpers.broker import MemoryBroker
 from tests.helpers.leading import Leading
 from tests.helpers.running import turns
@@ -20,7 +20,7 @@ from tests.helpers.running import turns
 URL = "nats://127.0.0.1:4222"
 BEATS, REPORTS, CLAIMS = "backbeat.lab.beat", "backbeat.lab.report", "backbeat.status.swoosh"
 SETTINGS = BackbeatSettings(URL, "lab", "swoosh", key_header="X-Key", signature_header="X-Signature")
-PACE_MS = round(PACE_SECONDS * 1000)
+PACE_MS = round(FRAME_PAUSE_SECONDS * 1000)
 TURNS = 12
 """Turns of the event loop after which all tasks wait for the clock again."""
 
@@ -53,13 +53,13 @@ class Band(Leading):
         self.broker, self.gate = MemoryBroker(), Gate()
         self.stuck: asyncio.Event | None = None
         """If set, entries wait for this event."""
-        self.providers: list[Backbeat] = []
+        self.providers: list[BackbeatProvider] = []
         """One for each term, the newest last."""
         self._running: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
         """Start to lead. The new provider only knows what is in the log."""
-        self.provider = Backbeat(SETTINGS, self.broker, self.gate, SeededEntropy(0))
+        self.provider = BackbeatProvider(SETTINGS, self.broker, self.gate, SeededEntropy(0))
         self.providers.append(self.provider)
         self._running = asyncio.ensure_future(self.provider.run(self.leadership))
         await self.turn()
@@ -103,7 +103,7 @@ class Band(Leading):
         self.broker.say(subject, message if isinstance(message, bytes) else json.dumps(message).encode())
 
     def held(self, kind: str = "beat") -> dict[str, Any] | None:
-        known = self.solo.machine.registry.fact(kind, BEAT_SUBJECT)
+        known = self.solo.machine.registry.fact(kind, BEAT_FACT_SUBJECT)
         return None if known is None else known.body
 
     def recorded(self, kind: str = "beat") -> list[Any]:

@@ -2,12 +2,12 @@
 
 from chaos.workload.solo import ELECTORS, Solo, the_chart
 from chaos.workload.steer import drive
-from cluster.agents.councils.policy.cycle import Propose, RunTrial, decide_cycle_step
+from cluster.agents.councils.policy.cycle import Propose, RunSetupTrial, decide_cycle_step
 from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
 from cluster.agents.policy.scheduling.scheduler import AvailableWork
 from cluster.agents.policy.views.slices import run_without_pauses
 from cluster.agents.policy.views.source import BoardViewSource
-from cluster.node.boards import IndexedBoards
+from cluster.node.boards import IndexedBoardCache
 from swoosh.council_description import describe_council
 from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Accepted
@@ -51,7 +51,7 @@ class BoardCouncilStory:
 
     @property
     def snapshot(self):
-        return run_without_pauses(IndexedBoards().build_snapshot(self.solo.machine.project("atlas"), self.council))
+        return run_without_pauses(IndexedBoardCache().build_snapshot(self.solo.machine.project("atlas"), self.council))
 
     @property
     def board(self):
@@ -113,8 +113,8 @@ class BoardCouncilStory:
     def advance(self):
         """Take the steps that the policy asks for, which the guards must accept. Return their names."""
         taken = []
-        while isinstance(due := self.decide(), Propose | RunTrial):
-            if isinstance(due, RunTrial):
+        while isinstance(due := self.decide(), Propose | RunSetupTrial):
+            if isinstance(due, RunSetupTrial):
                 due = Propose("ENVIRONMENT_TRIAL_RECORDED", {"setup": due.setup, "passed": True})
             outcome = self.solo.propose(due.transition, due.inputs, signer="pam", window=due.window_id)
             assert isinstance(outcome, Accepted), outcome

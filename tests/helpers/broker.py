@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from cluster.network.outbound import UnreachableError, extract_host_and_port
-from cluster.providers.broker import BrokerConnection, OnMessage
+from cluster.providers.broker import BrokerConnection, BrokerMessageCallback
 
 
 class Said(NamedTuple):
@@ -27,7 +27,7 @@ class MemoryBroker:
         """The open connections."""
         self._up = True
 
-    async def connect(self, url: str, subjects: Sequence[str], hear: OnMessage) -> BrokerConnection:
+    async def connect(self, url: str, subjects: Sequence[str], hear: BrokerMessageCallback) -> BrokerConnection:
         if not self._up:
             raise UnreachableError(f"{extract_host_and_port(url)}: connection refused")
         self.lines.append(MemoryLine(self, tuple(subjects), hear))
@@ -52,7 +52,7 @@ class MemoryBroker:
 class MemoryLine:
     """A connection to `MemoryBroker`."""
 
-    def __init__(self, broker: MemoryBroker, subjects: tuple[str, ...], hear: OnMessage) -> None:
+    def __init__(self, broker: MemoryBroker, subjects: tuple[str, ...], hear: BrokerMessageCallback) -> None:
         self._broker, self.subjects, self.hear = broker, subjects, hear
         self.disconnect_reason: str | None = None
 

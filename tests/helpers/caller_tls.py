@@ -11,8 +11,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from cluster.runtime.clock import SystemClock
 from cluster.security import certificates
-from cluster.security.caller_certificate import CallerCertificate
-from cluster.security.secret_files import Vault
+from cluster.security.caller_certificate import CallerCertificateReloader
+from cluster.security.secret_files import SecretFileDecryptor
 from swoosh.client import pins
 
 
@@ -70,5 +70,5 @@ def pin_of(authority):
 
 
 def certificate_of(authority, clock=None):
-    vault = Vault(authority.file.with_name("age.key"))
-    return CallerCertificate(authority.certificate, authority.key, vault, clock or SystemClock())
+    vault = SecretFileDecryptor(authority.file.with_name("age.key"))
+    return CallerCertificateReloader(authority.certificate, authority.key, vault, clock or SystemClock())

@@ -19,19 +19,19 @@ from cluster.config.file import HttpSection
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundRules
 from cluster.node.cleanup import CleanupProgress
-from cluster.node.disk_space import DiskSpace
+from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.node.election_log import ElectionLog
 from cluster.node.refusal_log import RefusalLog
-from cluster.proposals.admission import Admission
+from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.secret_check import SecretCheck
 from cluster.providers.archive import ArchiveSettings
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
-from cluster.providers.issue_settings import NO_SECRETS, IssueSettings
+from cluster.providers.issue_settings import DEFAULT_ISSUE_SETTINGS, IssueSettings
 from cluster.providers.kaching import KachingSettings
 from cluster.providers.provider import NodeSigner
 from cluster.providers.time_observer import TimeObserver
-from cluster.providers.whoosh_settings import CLOSED, WhooshSettings
+from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS, WhooshSettings
 from cluster.raft.driver import PeerStatus, Role
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.security.node_key import NodeKey
@@ -94,8 +94,8 @@ class Desk:
     rate_per_project: int = 0
     rate_per_ip: int = 0
     trusted_proxies: tuple[str, ...] = ()
-    whoosh: WhooshSettings = CLOSED
-    issues: IssueSettings = NO_SECRETS
+    whoosh: WhooshSettings = DISABLED_WHOOSH_SETTINGS
+    issues: IssueSettings = DEFAULT_ISSUE_SETTINGS
     unready_reasons: list[str] = field(default_factory=list)
     caught_up: bool = True
     stale_s: float = 0.0
@@ -136,7 +136,7 @@ class Desk:
         self.votes = VoteCollector(self.machine)
         self.outbound_rules = OutboundRules(self.clock, ())
         self.providers: tuple[Any, ...] = (self.votes,)
-        self.admission = Admission(self.machine, insecure=self.insecure)
+        self.admission = AdmissionChecker(self.machine, insecure=self.insecure)
         self.signer = NodeSigner(self.machine, self.clock, NodeKey(KEYS["node"].private, KEYS["node"].principal))
         self.secret_check = SecretCheck(Scanner(self.policy), self.signer, self.read, self.submit)
         self.on_applied: list[Callable[[Applied], None]] = []
@@ -156,11 +156,13 @@ class Desk:
         self.member_change = SimpleNamespace(build_status=lambda: None)
         self.raft = FakeRaft(self)
         self.disk = SimpleNamespace(problem=None, free_bytes=1 << 40)
-        self.disk_space = DiskSpace(self.clock, min_free_bytes=0)
+        self.disk_space = DiskSpaceForecaster(self.clock, min_free_bytes=0)
         self.certificate: Any = None
         self.caller_certificate: Any = None
         self.license, self.elections = LicenseGate(self.machine, self.clock), ElectionLog("n1", self.clock)
-        self.peer_checks = SimpleNamespace(unreachable={}, compare_settings=dict, differing_settings=dict)
+        self.peer_checks = SimpleNamespace(
+            unreachable={}, map_settings_to_differing_members=dict, differing_settings=dict
+        )
         self.background: list[asyncio.Task[None]] = []
 
     @property
@@ -175,7 +177,7 @@ class Desk:
     def refusals(self) -> RefusalLog:
         return RefusalLog(self.store.record_refusal, self.clock, lambda: True)
 
-    def staleness_s(self) -> float:
+    def compute_staleness_seconds(self) -> float:
         return self.stale_s
 
     async def read(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None:

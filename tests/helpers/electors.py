@@ -8,13 +8,13 @@ from typing import Any
 import msgspec
 
 from chaos.workload.solo import Solo, key_of
-from cluster.providers.hmmm_votes import VOTE
+from cluster.providers.hmmm_votes import VOTE_MESSAGE_TYPE
 from swoosh.machine import Machine
 from swoosh.outcome import Accepted, FactAccepted
 from swoosh.principal import NODE_ROLES, format_principal
 from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.quorum import APPROVE_MOTION, SubmittedVote
-from swoosh.regions.council import CouncilPoll, build_poll
+from swoosh.regions.council import CouncilPoll, build_council_poll
 from swoosh.state import as_project
 
 NODES = ("n1", "n2", "n3")
@@ -53,7 +53,7 @@ def asked(machine: Machine, motion: str = APPROVE_MOTION, project: str = DEFAULT
     held = machine.project(project)
     assert held is not None
     known = machine.registry.cluster.identities.entries.get
-    found = build_poll(project, as_project(held.regions).council, motion, known)
+    found = build_council_poll(project, as_project(held.regions).council, motion, known)
     assert isinstance(found, CouncilPoll), found
     return found
 
@@ -74,5 +74,5 @@ def cast(on: CouncilPoll, machine: Machine, voter: str, sign: Callable[[bytes], 
 
 def message(data: Any, **changed: Any) -> dict[str, Any]:
     """A vote, or another message, in the form of HMMM."""
-    envelope = {"type": VOTE, "from": "12D3KooWsomebody", "timestamp": "2026-01-01T00:00:00Z"}
+    envelope = {"type": VOTE_MESSAGE_TYPE, "from": "12D3KooWsomebody", "timestamp": "2026-01-01T00:00:00Z"}
     return {**envelope, "data": msgspec.to_builtins(data), **changed}

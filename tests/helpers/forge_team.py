@@ -9,8 +9,8 @@ from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.audit import AuditRequirements, audit_history
 from cluster.agents.receipts.comparing import read_repository_facts
-from cluster.agents.receipts.history import read_history
-from cluster.agents.receipts.trust import parse_trust
+from cluster.agents.receipts.history import read_audited_history
+from cluster.agents.receipts.trust import parse_trusted_keys
 from cluster.agents.runner.attempt import TaskAttempt
 from cluster.agents.runner.connection import AgentConnection
 from cluster.agents.workspace.factory import WorkspaceFactory
@@ -107,8 +107,8 @@ class Team(Story):
 
     async def verified(self, revisions):
         """The tasks that the manual's audit for CI verifies at the forge. It must find no fault."""
-        keys, history = self.world.solo.principals, await read_history(self.atlas.path, [revisions])
-        trust = parse_trust([f"{keys[name]}={role}" for name, role in _ROLES.items()])
+        keys, history = self.world.solo.principals, await read_audited_history(self.atlas.path, [revisions])
+        trust = parse_trusted_keys([f"{keys[name]}={role}" for name, role in _ROLES.items()])
         found = audit_history(
             history,
             trust,

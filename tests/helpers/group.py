@@ -33,7 +33,7 @@ from cluster.runtime.randomness import SeededEntropy
 from cluster.security.node_key import NodeKey
 from cluster.storage.kv import KeyValue
 from cluster.storage.purge import MemoryPurger
-from cluster.storage.store import ORIGIN
+from cluster.storage.store import INITIAL_POSITION
 from cluster.storage.store import Store as StateStore
 from swoosh import genesis, principal, state
 from swoosh.chart import Chart
@@ -71,7 +71,7 @@ class NodeHost(OurHost):
         super().fill(incarnation, rejoining=rejoining)
         document = {"genesis": genesis.encode(self.beginning)}
         StateStore.create(
-            self.kv, genesis.build_initial_rows(self.beginning, self.cluster.people.chart), ORIGIN, document
+            self.kv, genesis.build_initial_rows(self.beginning, self.cluster.people.chart), INITIAL_POSITION, document
         )
 
     def examine(self, store: KeyValue, manifest: SnapshotManifest) -> str | None:
@@ -87,7 +87,7 @@ class NodeProcess(RaftProcess):
     def build(self) -> None:
         host, cluster = self.host, self.host.cluster
         people = cluster.people
-        install.finish_install(host.place, host.witness, cluster_id=host.cluster_id, node=self.name)
+        install.finish_snapshot_install(host.place, host.witness, cluster_id=host.cluster_id, node=self.name)
         config = node_config(
             self.name,
             host.cluster_id,
@@ -167,7 +167,7 @@ class Group(Hosts[NodeHost]):
         pace: NodeIntervals = DEFAULT_INTERVALS,
         scrub_period: float = 86_400.0,
         keep: LogLimits = DEFAULT_LOG_LIMITS,
-        bytes_per_second: int = install.BYTES_PER_SECOND,
+        bytes_per_second: int = install.DEFAULT_DOWNLOAD_BYTES_PER_SECOND,
         projects_per_signer: int = 0,
         providers: Callable[[NodeHost, OutboundRules, StateStore], Iterable[Provider]] = lambda host, rules, store: (),
         reachable: Sequence[str] = (),

@@ -19,7 +19,7 @@ from cluster.raft.wire import Hello, RaftMessage
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security import certificates, tls
-from cluster.security.tls import Credentials, PeerName
+from cluster.security.tls import NodeTlsCredentials, PeerName
 
 CLUSTER = "swoosh-" + "5c" * 16
 NODES = ("n1", "n2", "n3")
@@ -35,7 +35,7 @@ class Papers:
         self.authority = certificates.create_authority(cluster_id, **VALIDITY)
         self.nodes = {node: self.issue(directory / node, PeerName(node, cluster_id)) for node in NODES}
 
-    def issue(self, directory: Path, name: PeerName) -> Credentials:
+    def issue(self, directory: Path, name: PeerName) -> NodeTlsCredentials:
         directory.mkdir(parents=True)
         pair = certificates.issue_node_certificate(self.authority, name, **VALIDITY)
         return certificates.write_node_certificates(directory, self.authority.certificate, pair)
@@ -77,7 +77,7 @@ class Notes:
         self.seen.append(what)
         self._changed.set()
 
-    def local_hello(self) -> Hello:
+    def build_local_hello(self) -> Hello:
         return hello(self.node)
 
     def on_hello(self, peer_id: str, hello: Hello) -> str | None:
@@ -176,10 +176,10 @@ class Impostor:
             return cls(*await asyncio.open_connection("127.0.0.1", port, ssl=context, server_hostname=name))
 
     @classmethod
-    async def greeting(cls, port: int, credentials: Credentials, claims: Hello) -> Self:
+    async def greeting(cls, port: int, credentials: NodeTlsCredentials, claims: Hello) -> Self:
         """Connect with a member's certificate, and send hello and welcome."""
         impostor = await cls.dial(port, tls.create_client_context(credentials, tls.RAFT_ALPN_PROTOCOL))
-        impostor.say(wire.encode_hello(claims), wire.encode({"type": "welcome"}))
+        impostor.say(wire.encode_hello(claims), wire.encode_message_frame({"type": "welcome"}))
         return impostor
 
     def say(self, *frames: bytes) -> None:

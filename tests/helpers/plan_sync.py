@@ -4,7 +4,7 @@ import pytest
 
 from chaos.workload.solo import the_chart
 from cluster.agents.policy.plans.model import ItemState, Plan, PlanFormat, PlanItem
-from cluster.agents.policy.plans.sync import PlanCheckout, decide_plan_sync
+from cluster.agents.policy.plans.sync import SyncedPlanCheckout, decide_plan_sync
 from cluster.agents.policy.plans.sync_steps import SyncStepKind
 from swoosh.outcome import Accepted
 from swoosh.task_ids import derive_task_id
@@ -37,7 +37,9 @@ class Desk:
         return {name: task.state for name, task in self.tasks.items() if name != "foreign"}
 
     def decide(self, *items, file="PLAN.md", unconfirmed=()):
-        return decide_plan_sync([plan_of(items, file)], self.tasks, PlanCheckout(self.name, self.before, unconfirmed))
+        return decide_plan_sync(
+            [plan_of(items, file)], self.tasks, SyncedPlanCheckout(self.name, self.before, unconfirmed)
+        )
 
     def take(self, step):
         outcome = self.story.solo.propose(

@@ -28,13 +28,13 @@ from chaos.simulation.process import (
     stop_current,
 )
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
-from cluster.raft.driver import ClusterIdentity, CommitResult, Raft, Role, Timing
+from cluster.raft.driver import ClusterIdentity, CommitResult, Raft, RaftTiming, Role
 from cluster.raft.elections import CampaignPermission
-from cluster.raft.journal import Journal, decode_meta
+from cluster.raft.journal import Journal, decode_journal_meta
 from cluster.raft.replica import Replica
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
-from cluster.storage.kv import Family, KeyValueBatch
+from cluster.storage.kv import ColumnFamily, KeyValueBatch
 
 logging.getLogger("pysyncobj").setLevel(logging.CRITICAL + 1)
 
@@ -45,7 +45,7 @@ REJOINED = b"rejoined "
 """Begins a body that names a node and the store that is accepted for it from here on."""
 STAMP = struct.Struct(">Q")
 IDENTITY = ClusterIdentity("c", "g", 1, "m", "chart", "1")
-CALM = Timing(election_min=500.0, election_max=600.0)
+CALM = RaftTiming(election_min=500.0, election_max=600.0)
 """No election happens unless a test asks for one."""
 NEVER_SECONDS = 1e6
 QUICK = (0.001, 0.002)
@@ -74,7 +74,7 @@ class Recorder:
         self.host, self.kv, self.clock = host, host.kv, host.clock
         self.queue: deque[tuple[bytes, Callable[[CommitResult, object], None]]] = deque()
         self.roles: list[tuple[Role, int, str | None]] = []
-        raw = self.kv.get(Family.META, APPLIED)
+        raw = self.kv.get(ColumnFamily.META, APPLIED)
         self.applied = int.from_bytes(raw) if raw else 0
 
     def has_pending(self) -> bool:
@@ -94,8 +94,8 @@ class Recorder:
         assert index == self.applied + 1, f"{index} after {self.applied}"
         batch = KeyValueBatch()
         if payload is not None:
-            batch.put(Family.HEAD, index.to_bytes(8), payload)
-        batch.put(Family.META, APPLIED, index.to_bytes(8))
+            batch.put(ColumnFamily.HEAD, index.to_bytes(8), payload)
+        batch.put(ColumnFamily.META, APPLIED, index.to_bytes(8))
         self.kv.write(batch, sync=False)
         self.applied = index
         self.host.cluster.note_applied(self.host.name, index, payload)
@@ -104,13 +104,13 @@ class Recorder:
             self.host.raft.set_accepted_stores({node: incarnation})
         return index
 
-    def stamp_of(self, payload: bytes) -> int:
+    def read_payload_stamp_us(self, payload: bytes) -> int:
         stamp: int = STAMP.unpack_from(payload)[0]
         return stamp
 
     def newest(self) -> int:
-        newest = next(self.kv.iterate(Family.HEAD, reverse=True), None)
-        return self.stamp_of(newest[1]) if newest else 0
+        newest = next(self.kv.iterate(ColumnFamily.HEAD, reverse=True), None)
+        return self.read_payload_stamp_us(newest[1]) if newest else 0
 
     def now(self) -> int:
         return max(self.newest(), self.clock.wall_us())
@@ -231,10 +231,10 @@ class OurHost(simulated.Host[Process]):
         """Called with every message that leaves: what it promises must be on the disk of this machine."""
         disk = self.kv.durable
         if message["type"] == "next_node_idx" and message["success"]:
-            on_disk = int.from_bytes(disk.last_key(Family.LOG) or b"\1")
+            on_disk = int.from_bytes(disk.last_key(ColumnFamily.LOG) or b"\1")
             assert message["next_node_idx"] - 1 <= on_disk, "an acknowledgement left before its entry was durable"
         if message["type"] in ("request_vote", "response_vote"):
-            meta = decode_meta(disk.get(Family.META, b"raft"))
+            meta = decode_journal_meta(disk.get(ColumnFamily.META, b"raft"))
             assert meta.term == message["term"], "a vote left before it was durable"
 
     def lose_disk(self) -> None:
@@ -276,7 +276,7 @@ class OurHost(simulated.Host[Process]):
 
     def state(self) -> list[bytes]:
         """The bodies that are applied."""
-        return [payload[STAMP.size :] for _, payload in self.kv.iterate(Family.HEAD)]
+        return [payload[STAMP.size :] for _, payload in self.kv.iterate(ColumnFamily.HEAD)]
 
     def log(self) -> list[tuple[bytes, int, int]]:
         return [self.journal.entry(index) for index in range(self.journal.first_index, self.journal.last_index + 1)]
@@ -296,12 +296,12 @@ class Hosts(Observer, Generic[H]):
         seed: int,
         *,
         nodes: int = 3,
-        timing: Timing | None = None,
+        timing: RaftTiming | None = None,
         latency: tuple[float, float] = (0.0005, 0.02),
         wall_offsets_us: tuple[int, ...] = (),
     ) -> None:
         print(f"seed {seed}")
-        self.seed, self.latency, self.timing = seed, latency, timing or Timing()
+        self.seed, self.latency, self.timing = seed, latency, timing or RaftTiming()
         self.random, self.chance = random.Random(seed), Chance(seed)
         self.loop = VirtualLoop()
         self.loop.set_exception_handler(self._on_exception)

@@ -2,7 +2,7 @@
 
 from swoosh import limits
 from swoosh.outcome import Accepted
-from swoosh.regions.board.removal import removable
+from swoosh.regions.board.removal import iter_removable_tasks
 
 PERIOD = {"period_ms": limits.RETENTION_MS_MIN, "allow_short": True}
 
@@ -16,7 +16,7 @@ def expire(solo):
 def remove_finished(solo):
     """Returns the ids of the removed tasks, sorted."""
     expire(solo)
-    names = sorted(name for name, _ in removable(solo.regions().tasks))
+    names = sorted(name for name, _ in iter_removable_tasks(solo.regions().tasks))
     outcome = solo.propose("TASKS_REMOVED", {"tasks": names})
     assert isinstance(outcome, Accepted), outcome
     return names
@@ -27,6 +27,6 @@ def remove_at_desk(desk, project):
     desk.does(project, "RETENTION_SET", PERIOD, "admin")
     wall_us = desk.clock.wall_us
     desk.clock.wall_us = lambda: wall_us() + PERIOD["period_ms"] * 1000
-    names = sorted(name for name, _ in removable(desk.machine.project(project).regions.tasks))
+    names = sorted(name for name, _ in iter_removable_tasks(desk.machine.project(project).regions.tasks))
     desk.does(project, "TASKS_REMOVED", {"tasks": names}, "node")
     return names

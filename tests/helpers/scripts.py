@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from cluster.agents import names
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.evidence.checker import GitEvidenceChecker
-from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
@@ -58,7 +58,7 @@ class Story(merging.Story):
             adapter = PlainCommandAdapter(("sh", "-c", script, "sh", *more))
             launcher = ProcessLauncher(adapter, home.folder / "logs", SystemClock(), seconds=seconds)
         workspaces, chosen = WorkspaceFactory(home, SystemClock(), SandboxMode.OFF), PoolOptions(**options)
-        examiner = Examiner(GitEvidenceChecker(workspaces, chosen.check_seconds), chosen.evidence)
+        examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, chosen.check_seconds), chosen.evidence)
         reports = (self.said.append, self.statuses.append)
         pool = LocalAgentPool(
             launcher, GitRepository(workspaces), chosen, clock, SystemEntropy(), *reports, examiner=examiner

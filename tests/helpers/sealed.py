@@ -12,7 +12,7 @@ from cluster.security.secret_files import write_private_file
 def seal_for(home: Path, name: str, text: str) -> None:
     """Put ``text`` into the sealed file ``name`` of a node, which gets an identity if it has none."""
     if not (home / RECIPIENTS_FILE_NAME).exists():
-        identity, recipient = secret_files.generate_identity()
+        identity, recipient = secret_files.generate_age_identity()
         write_private_file(home / "age.key", identity)
         (home / RECIPIENTS_FILE_NAME).write_text(f"{recipient}\n")
     (home / name).write_bytes(

@@ -17,8 +17,8 @@ from chaos.workload.steer import drive
 from cluster.raft.journal import Journal
 from cluster.raft.store_identities import KnownStore, PeerStores
 from cluster.storage import layout
-from cluster.storage.kv import Delete, DeleteRange, Family, KeyValue, KeyValueBatch, Put
-from cluster.storage.store import ORIGIN, Store, _put_with_checksum, unwrap_row
+from cluster.storage.kv import ColumnFamily, Delete, DeleteRange, KeyValue, KeyValueBatch, Put
+from cluster.storage.store import INITIAL_POSITION, Store, _put_with_checksum, verify_and_strip_checksum
 from cluster.storage.sync_marker import MemoryWitness, Witness
 from swoosh import canonical, genesis
 from swoosh.chart import Chart
@@ -81,7 +81,7 @@ def history() -> History:
 
 def _applied(solo: Solo, entries: list[tuple[int, int, bytes | None]]) -> History:
     chart = solo.machine.build
-    source = MemorySource(genesis.initial_projects(solo.genesis, chart), ORIGIN)
+    source = MemorySource(genesis.initial_projects(solo.genesis, chart), INITIAL_POSITION)
     machine = Machine(chart, solo.machine.cluster_id, source)
     found = History(chart, solo.genesis, entries, [], [])
     for index, term, data in entries:
@@ -96,7 +96,7 @@ def create(kv: KeyValue) -> Store:
     """A new store for the history's cluster, at its genesis."""
     told = history()
     rows = genesis.build_initial_rows(told.genesis, told.chart)
-    return Store.create(kv, rows, ORIGIN, {"genesis": genesis.encode(told.genesis)})
+    return Store.create(kv, rows, INITIAL_POSITION, {"genesis": genesis.encode(told.genesis)})
 
 
 def recorded(kv: KeyValue, upto: int | None = None) -> Store:
@@ -119,7 +119,7 @@ def write_log(
     witness = witness or MemoryWitness()
     Journal.create(kv, witness, cluster_id=history().cluster_id, node=node, incarnation=node.encode().rjust(16))
     journal = Journal.open(kv, witness, cluster_id=history().cluster_id, node=node)
-    journal.register_document(layout.MEMBERS, PeerStores(("n2", "n3"), {"n2": KnownStore("02" * 16, 7)}).encode)
+    journal.register_document(layout.MEMBERS_KEY, PeerStores(("n2", "n3"), {"n2": KnownStore("02" * 16, 7)}).encode)
     log(journal, entries)
 
 
@@ -130,11 +130,11 @@ def log(journal: Journal, entries: list[tuple[int, int, bytes | None]]) -> None:
     journal.barrier()
 
 
-def dump(kv: KeyValue) -> dict[tuple[Family, bytes], bytes]:
+def dump(kv: KeyValue) -> dict[tuple[ColumnFamily, bytes], bytes]:
     """Every row of the state; the log has its own tests."""
-    families = [family for family in Family if family is not Family.LOG]
+    families = [family for family in ColumnFamily if family is not ColumnFamily.LOG]
     rows = {(family, key): value for family in families for key, value in kv.iterate(family)}
-    return {(family, key): value for (family, key), value in rows.items() if key not in layout.JOURNALED}
+    return {(family, key): value for (family, key), value in rows.items() if key not in layout.JOURNAL_META_KEYS}
 
 
 def overwrite(kv: KeyValue, *operations: Put | Delete | DeleteRange) -> None:
@@ -144,19 +144,19 @@ def overwrite(kv: KeyValue, *operations: Put | Delete | DeleteRange) -> None:
     kv.write(batch, sync=True)
 
 
-def plant(kv: KeyValue, family: Family, key: bytes, value: bytes) -> None:
+def plant(kv: KeyValue, family: ColumnFamily, key: bytes, value: bytes) -> None:
     """Put a row in place with the checksum it needs."""
     batch = KeyValueBatch()
     _put_with_checksum(batch, family, key, value)
     kv.write(batch, sync=True)
 
 
-def forge(kv: KeyValue, family: Family, key: bytes, **changed: object) -> None:
+def forge(kv: KeyValue, family: ColumnFamily, key: bytes, **changed: object) -> None:
     """Change fields of a row."""
     row = kv.get(family, key)
     assert row is not None
-    plant(kv, family, key, canonical.encode(msgspec.json.decode(unwrap_row(family, key, row)) | changed))
+    plant(kv, family, key, canonical.encode(msgspec.json.decode(verify_and_strip_checksum(family, key, row)) | changed))
 
 
 def forge_record(kv: KeyValue, seq: int, **changed: object) -> None:
-    forge(kv, Family.WAL, layout.record_key("apollo", seq), **changed)
+    forge(kv, ColumnFamily.WAL, layout.build_record_key("apollo", seq), **changed)

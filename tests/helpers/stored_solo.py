@@ -7,7 +7,7 @@ from msgspec.structs import asdict
 from chaos.workload.solo import Solo, the_chart
 from cluster.storage.kv import MemoryKeyValue
 from cluster.storage.oldest_records import iterate_oldest_steps
-from cluster.storage.store import ORIGIN, Store
+from cluster.storage.store import INITIAL_POSITION, Store
 from swoosh import genesis
 from swoosh.machine import Machine
 from swoosh.outcome import Accepted
@@ -22,7 +22,7 @@ class StoredSolo(Solo):
         super().__init__(the_chart(), **options)
         self.kv = MemoryKeyValue() if kv is None else kv
         rows, meta = genesis.build_initial_rows(self.genesis, self.chart), {"genesis": genesis.encode(self.genesis)}
-        self.store = Store.create(self.kv, rows, ORIGIN, meta)
+        self.store = Store.create(self.kv, rows, INITIAL_POSITION, meta)
         self.stored = Machine(self.chart, self.machine.cluster_id, self.store)
         self.store.commit(self.stored.apply(1, 0, None))
 

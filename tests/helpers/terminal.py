@@ -14,7 +14,7 @@ from cluster.cli import main
 from cluster.http.app import build_public_app
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
-from cluster.security.caller_certificate import CallerCertificate
+from cluster.security.caller_certificate import CallerCertificateReloader
 from cluster.telemetry.metrics import Metrics
 from cluster.telemetry.traces import TransitionTracer
 from tests.helpers.desk import CHART, Desk
@@ -36,7 +36,7 @@ async def port_of(
     limits: ListenerLimits | None = None,
     routes: Iterable[web.RouteDef] = (),
     traces: TransitionTracer | None = None,
-    certificate: CallerCertificate | None = None,
+    certificate: CallerCertificateReloader | None = None,
 ) -> AsyncIterator[HttpListener]:
     """The public port of a node that is only a desk, with extra routes if a test needs them."""
     limits = limits or ListenerLimits()

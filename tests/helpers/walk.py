@@ -16,7 +16,7 @@ from chaos.workload.steer import AGENTS, ROLES, TOOLS, Move, Said, agreement, aw
 from swoosh import quorum
 from swoosh.chart import Transition
 from swoosh.outcome import Accepted
-from swoosh.regions.board.removal import removable
+from swoosh.regions.board.removal import iter_removable_tasks
 from swoosh.state import MergeQueue
 from tests.helpers.removal import PERIOD
 
@@ -352,7 +352,7 @@ def _steer(at: At) -> Move:
 
 def _remove_tasks(at: At) -> Move:
     """Remove a finished task. If there is none, the move that leads there."""
-    name = at.one_of((name for name, _ in removable(at.r.tasks)), "")
+    name = at.one_of((name for name, _ in iter_removable_tasks(at.r.tasks)), "")
     if not name:
         return MOVES["TASK_DROPPED"](at)
     _let_period_pass(at)

@@ -20,7 +20,7 @@ from chaos.workload.solo import Solo, the_chart
 from cluster.agents.policy.views.slices import run_without_pauses
 from cluster.http import board, responses
 from cluster.http.windows import describe_open_windows
-from cluster.node.boards import BoardVersions, IndexedBoards
+from cluster.node.boards import BoardVersionCache, IndexedBoardCache
 from cluster.runtime.clock import SystemClock
 from cluster.worker.common import StepDecider, WorkerDone, run_worker_loop
 from swoosh import state
@@ -61,7 +61,7 @@ class World(SystemClock):
         self.sent: list[dict[str, Any]] = []
         self.busy = True
         self.forbidden = "\0"
-        self.versions, self._indexed = BoardVersions(), IndexedBoards()
+        self.versions, self._indexed = BoardVersionCache(), IndexedBoardCache()
         self._beats = cycle(BEATS)
         self._slept = 0.0
 

@@ -23,7 +23,7 @@ class Remembers:
     def __init__(self, project: Project | None) -> None:
         self.project, self.asked = project, list[LogMark]()
 
-    def oldest_index(self, project: str) -> int:
+    def find_oldest_state_index(self, project: str) -> int:
         return 1
 
     async def read_past_state(self, project: str, upto: LogMark, deadline: float) -> PastState | StateNotKept:

@@ -145,7 +145,7 @@ async def test_a_backup_that_failed_does_not_block_the_next(shelf: type[FakeShel
     desk.donor = SnapshotDonor("n1", shelf(), desk.clock)
     with suppress(aiohttp.ClientPayloadError):
         assert (await ask.post("/admin/backup", desk.order("backup"), checked=False)).status == 500
-    assert desk.donor.loan is None
+    assert desk.donor.active_loan is None
 
 
 async def test_a_backup_whose_caller_left_does_not_block_the_next(desk: Desk, ask: Caller) -> None:
@@ -154,7 +154,7 @@ async def test_a_backup_whose_caller_left_does_not_block_the_next(desk: Desk, as
         await reply.content.readany()
         assert (await ask.post("/admin/backup", desk.order("backup"))).status == 503
     async with asyncio.timeout(10):
-        while desk.donor.loan is not None:
+        while desk.donor.active_loan is not None:
             await asyncio.sleep(0.01)
 
 

@@ -16,7 +16,7 @@ from chaos.simulation.http import Connection
 from cluster.http import listener
 from cluster.http.rate import TokenBuckets
 from cluster.http.request import ListenerLimits
-from cluster.providers.whoosh_settings import CLOSED, WhooshSettings
+from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS, WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security.bearer_tokens import BearerAccessConfig
 from cluster.telemetry.metrics import Metrics
@@ -133,7 +133,7 @@ requests = st.builds(
 nodes = st.fixed_dictionaries(
     {
         "read_tokens": st.sampled_from([(), ("sesame",)]),
-        "whoosh": rarely(st.just(CLOSED), OPEN),
+        "whoosh": rarely(st.just(DISABLED_WHOOSH_SETTINGS), OPEN),
         "hosts": st.sampled_from([frozenset(), frozenset({"localhost"})]),
         "trusted_proxies": st.sampled_from([("192.0.2.0/24",), ()]),
         "rate_per_ip": st.sampled_from([0, 2]),
@@ -182,8 +182,12 @@ async def observe(node, sent, *, has_fast_path):
     desk.first_hlc = desk.now_hlc()
     desk.begins("apollo")
     with pytest.MonkeyPatch.context() as patch:
-        take = TokenBuckets.take_tokens
-        patch.setattr(TokenBuckets, "take_tokens", lambda self, *charge: seen.append(charge) or take(self, *charge))
+        take = TokenBuckets.take_tokens_or_get_wait_seconds
+        patch.setattr(
+            TokenBuckets,
+            "take_tokens_or_get_wait_seconds",
+            lambda self, *charge: seen.append(charge) or take(self, *charge),
+        )
         patch.setattr(Metrics, "on_refusal", lambda _, code: seen.append(code))
         patch.setattr(
             listener, "LINGER_SECONDS", listener.DISABLED_TIMEOUT_SECONDS

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.node.automatic_votes import build_council_inputs
-from cluster.providers.agents import FormingCouncil, build_opportunity
+from cluster.providers.agents import FormingCouncil, build_council_offer
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig
@@ -36,7 +36,7 @@ def offer(desk):
     electors = {"electorate": [KEYS[name].principal for name in ("ed", "eli", "eva")], "threshold": 2}
     desk.does("c1", "COUNCIL_PROFILES_LOADED", inputs | electors, by="node")
     project = desk.machine.project("c1")
-    return build_opportunity(FormingCouncil(project, project.regions, ()), FILE)
+    return build_council_offer(FormingCouncil(project, project.regions, ()), FILE)
 
 
 @pytest.mark.parametrize("route", ["projects", "opportunities/council"])

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from cluster.http import listener, rate, state
-from cluster.http.fast_path import HEAD_BYTES_MAX, HEADERS_MAX, parse_request_head
+from cluster.http.fast_path import FAST_PATH_HEADERS_MAX, HEAD_BYTES_MAX, parse_request_head
 from cluster.http.listener import BODY_WAIT_SECONDS, GuardedConnection
 from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
@@ -208,7 +208,7 @@ POST = PROPOSAL + b"\r\nHost: x\r\n"
         POST + b"X-Request-Id: 7\r\n folded\r\n",
         POST + b"X-Request-Id: 7\r\nX-Request-Id: 8\r\n",
         POST + b"User-Agent: " + b"x" * HEAD_BYTES_MAX + b"\r\n",
-        POST + b"Via: x\r\n" * HEADERS_MAX,
+        POST + b"Via: x\r\n" * FAST_PATH_HEADERS_MAX,
         POST + b"Transfer-Encoding: chunked\r\n",
         POST + b"Expect: 100-continue\r\n",
         POST + b"Cache-Control: max-age=1\r\n",

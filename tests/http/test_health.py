@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.network.circuit_breaker import FAILURE_THRESHOLD
-from cluster.node.disk_space import DiskSpace
+from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.raft.driver import Role
 from cluster.runtime.clock import ManualClock
 from cluster.storage.disk_usage import DiskCategory, DiskUsage
@@ -145,7 +145,7 @@ async def test_refusals_are_counted_by_code_and_found_by_key(desk: Desk, ask: Ca
 
 
 async def test_the_metrics_show_how_long_a_snapshot_check_has_run(desk, ask):
-    desk.snapshots.check_running_s = 1_900.0
+    desk.snapshots.check_elapsed_seconds = 1_900.0
     assert "swoosh_snapshot_check_running_seconds 1900.0" in (await ask.get("/metrics")).text
 
 
@@ -158,7 +158,7 @@ async def test_health_and_metrics_show_what_takes_the_disk(desk: Desk, ask: Call
     assert "swoosh_disk_left_seconds NaN" in (await ask.get("/metrics")).text
 
     clock = ManualClock()
-    space = desk.disk_space = DiskSpace(clock, min_free_bytes=0)
+    space = desk.disk_space = DiskSpaceForecaster(clock, min_free_bytes=0)
     space.usage = DiskUsage({DiskCategory.RECORDS: 700, DiskCategory.LOG: 30}, live_bytes=500)
     for free in range(7_200, 5_999, -60):
         clock.advance(60)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from cluster.providers.hmmm_votes import PROPOSAL
+from cluster.providers.hmmm_votes import PROPOSAL_MESSAGE_TYPE
 from swoosh.outcome import build_unknown_outcome
 from swoosh.quorum import SubmittedVote
 from tests.helpers.desk import KEYS, Desk
@@ -44,7 +44,7 @@ async def test_the_signature_of_the_vote_counts_and_not_the_sender(desk: Desk, a
 
 async def test_a_proposal_is_answered_as_on_its_own_route(desk: Desk, ask: Caller) -> None:
     created = desk.created("apollo")
-    first = await ask.post("/hmmm/messages", message(created, type=PROPOSAL))
+    first = await ask.post("/hmmm/messages", message(created, type=PROPOSAL_MESSAGE_TYPE))
     assert first.status == 200 and first.body["transition"] == "PROJECT_CREATED" and not first.body["duplicate"]
     changed = {**created, "hlc": desk.now_hlc(1)}
     unsigned = {name: value for name, value in created.items() if name != "signature"}
@@ -52,7 +52,7 @@ async def test_a_proposal_is_answered_as_on_its_own_route(desk: Desk, ask: Calle
     for sent, status in ((created, 200), (changed, 401), (unsigned, 401), (stale, 400)):
         direct, carried = [
             await ask.post("/transition", sent),
-            await ask.post("/hmmm/messages", message(sent, type=PROPOSAL)),
+            await ask.post("/hmmm/messages", message(sent, type=PROPOSAL_MESSAGE_TYPE)),
         ]
         assert direct.status == carried.status == status and direct.body == carried.body
 

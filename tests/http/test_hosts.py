@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cluster.config.file import HttpSection
-from cluster.http.hosts import is_foreign_host
+from cluster.http.hosts import is_disallowed_host
 from cluster.providers.issue_settings import IssueSettings
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, delivery
@@ -25,7 +25,7 @@ def desk():
 
 def test_addresses_and_listed_names_are_admitted():
     for host in ("localhost", "LOCALHOST.:9", "pat.example:443", "127.0.0.1:8101", "10.1.2.3", "[::1]:8101", None):
-        assert not is_foreign_host(host, HOSTS), host
+        assert not is_disallowed_host(host, HOSTS), host
     for host in (
         "site.example",
         "localhost.site.example",
@@ -35,8 +35,8 @@ def test_addresses_and_listed_names_are_admitted():
         "[::1",
         "a:b",
     ):
-        assert is_foreign_host(host, HOSTS), host
-    assert not is_foreign_host("site.example", ())
+        assert is_disallowed_host(host, HOSTS), host
+    assert not is_disallowed_host("site.example", ())
 
 
 def test_the_setting_takes_only_names():

@@ -4,7 +4,7 @@ import aiohttp
 import pytest
 
 from cluster.http import key_readers, parameters
-from cluster.proposals.admission import Admission
+from cluster.proposals.admission import AdmissionChecker
 from cluster.security.key_tokens import create_read_token
 from swoosh.client import Key
 from tests.helpers.desk import KEYS, Desk
@@ -54,7 +54,7 @@ async def test_only_admins_and_invited_keys_read_with_their_tokens(ask, desk, gr
 
 
 async def test_a_token_outlives_a_restore(ask, desk, grace):
-    desk.admission = Admission(desk.machine, insecure=False, earlier=["before"])
+    desk.admission = AdmissionChecker(desk.machine, insecure=False, earlier=["before"])
     assert await status(ask, "/state?project=atlas", bearer(create_read_token(GRACE, "before"))) == 200
 
 

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from cluster.http import members
-from cluster.http.members import MemberReport, MemberReports
+from cluster.http.members import MemberReport, MemberReportCollector
 from cluster.network.outbound import UnreachableError
 from cluster.runtime.clock import ManualClock
 from tests.helpers.desk import Desk
@@ -51,7 +51,7 @@ async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
         n2=MemberReport("follower", 1, at + 3, at, state, 1_900_000_000, "1"), n3=MemberReport("follower", 1, 0, 0)
     )
     desk.certificate = SimpleNamespace(expires_at=7, trust=None)
-    rows = members.build_member_rows(desk, await MemberReports(desk, peers).fetch_reports(), {})  # type: ignore[arg-type]
+    rows = members.build_member_rows(desk, await MemberReportCollector(desk, peers).fetch_reports(), {})  # type: ignore[arg-type]
     assert [(row["lag"], row["agrees"], row["certificate_until"]) for row in rows] == [
         (3, True, 7),
         (3, True, 1_900_000_000),
@@ -61,13 +61,13 @@ async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
 
 async def test_members_that_do_not_answer_are_missing(desk: Desk) -> None:
     here = MemberReport("follower", 1, 0, 0)
-    assert await MemberReports(desk, Answering(n3=here)).ask_other_members(members.MEMBER_REPORT_CALL) == [here]  # type: ignore[arg-type]
-    assert await MemberReports(desk).ask_other_members(members.MEMBER_REPORT_CALL) == []  # type: ignore[arg-type]
+    assert await MemberReportCollector(desk, Answering(n3=here)).ask_other_members(members.MEMBER_REPORT_CALL) == [here]  # type: ignore[arg-type]
+    assert await MemberReportCollector(desk).ask_other_members(members.MEMBER_REPORT_CALL) == []  # type: ignore[arg-type]
 
 
 async def test_peers_are_asked_once_however_many_callers_there_are() -> None:
     desk, peers = Desk(clock=ManualClock()), Answering(n2=MemberReport("follower", 1, 0, 0))
-    member_reports = MemberReports(desk, peers)  # type: ignore[arg-type]
+    member_reports = MemberReportCollector(desk, peers)  # type: ignore[arg-type]
     first = await member_reports.fetch_reports()
     assert await member_reports.fetch_reports() is first and peers.asked == 2 and set(first) == {"n1", "n2"}
     desk.clock.advance(members.CACHE_TTL_SECONDS)  # type: ignore[attr-defined]
@@ -85,7 +85,9 @@ async def test_peers_are_asked_once_however_many_callers_there_are() -> None:
 )
 def test_who_agrees(hashes: dict[str, str | None], agree: dict[str, bool]) -> None:
     assert (
-        members.compare_member_hashes({name: MemberReport("follower", 1, 5, 5, held) for name, held in hashes.items()})
+        members.compute_hash_agreement_by_member(
+            {name: MemberReport("follower", 1, 5, 5, held) for name, held in hashes.items()}
+        )
         == agree
     )
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cluster.cli.inspect import ClusterSurvey, print_status
+from cluster.cli.inspect import ClusterSurvey, print_cluster_status
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig, BearerCaller
 from tests.helpers.desk import Desk
@@ -28,8 +28,8 @@ async def test_status_warns_of_reads_that_are_half_closed(serve, capsys, access,
     assert [(await ask.get(path)).status for path in ("/api/v1/tasks", "/state")] == statuses
     found = ClusterSurvey({"n1": (await ask.get("/health")).body}, {})
     capsys.readouterr()
-    print_status(found, as_json=True)
+    print_cluster_status(found, as_json=True)
     warnings = json.loads(capsys.readouterr().out)["warnings"]
     assert [advice in each for each in warnings] == ([True] if advice else [])
-    print_status(found)
+    print_cluster_status(found)
     assert capsys.readouterr().err.splitlines() == warnings

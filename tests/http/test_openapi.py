@@ -9,7 +9,7 @@ from openapi_spec_validator import validate
 
 from cluster.cli import plugins
 from cluster.http.app import build_public_app
-from cluster.http.members import MemberReports
+from cluster.http.members import MemberReportCollector
 from cluster.http.whoosh.tasks import STATUS
 from cluster.telemetry.metrics import Metrics
 from swoosh.outcome import Code
@@ -21,7 +21,9 @@ METHODS = {"get", "post", "head", "options"}
 
 async def served(desk: Desk) -> set[tuple[str, str]]:
     sockets = SimpleNamespace(send=None)
-    desk.plugins = [module.Plugin(desk, MemberReports(desk), sockets) for module in plugins.import_plugin_modules()]  # type: ignore[arg-type]
+    desk.plugins = [
+        module.Plugin(desk, MemberReportCollector(desk), sockets) for module in plugins.import_plugin_modules()
+    ]  # type: ignore[arg-type]
     app = build_public_app(desk, Metrics(CHART))  # type: ignore[arg-type]
     found = set()
     for route in app.router.routes():

@@ -12,7 +12,7 @@ from cluster.providers.bubble import DecisionRecordSource
 from cluster.providers.outbox import DeliveryResult, Outbox, OutgoingRecord
 from cluster.raft.driver import Role
 from cluster.storage.kv import MemoryKeyValue
-from cluster.storage.store import ORIGIN, Store
+from cluster.storage.store import INITIAL_POSITION, Store
 from swoosh import genesis
 from swoosh.entry import OutboxSkippedItem
 from swoosh.machine import Applied, Position
@@ -30,7 +30,7 @@ class NoSink:
 
 @pytest.fixture
 def outbox(desk: Desk) -> Outbox:
-    store = Store.create(MemoryKeyValue(), genesis.build_initial_rows(desk.genesis, CHART), ORIGIN, {})
+    store = Store.create(MemoryKeyValue(), genesis.build_initial_rows(desk.genesis, CHART), INITIAL_POSITION, {})
     note = OutboxSkippedItem("bubble", "apollo", 7, "root", "422 too long")
     store.commit(Applied(Position(1, 1, 1), notes=(note,)))
     made = Outbox(DecisionRecordSource(store, nothing_redacted), NoSink(), store)

@@ -13,8 +13,8 @@ import pytest
 from cluster.http.peer_app import PEER_CALL_HANDLERS, build_peer_app
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall
-from cluster.node.forwarder import SUBMIT, VOTES
-from cluster.raft.install import NEWEST, OFFER, PIECE
+from cluster.node.forwarder import SUBMIT_CALL, TALLY_VOTES_CALL
+from cluster.raft.install import NEWEST_SNAPSHOT_CALL, SNAPSHOT_CHUNK_CALL, SNAPSHOT_OFFER_CALL
 from cluster.runtime.clock import ManualClock
 from cluster.storage.snapshot_server import SnapshotDonor
 from tests.helpers.desk import Desk, FakeShelf
@@ -40,9 +40,9 @@ async def test_only_members_are_served(desk: Desk) -> None:
 @pytest.mark.parametrize(
     ("call", "body"),
     [
-        *((SUBMIT, body) for body in (b"", b"\xc1", b"\x91\x01", msgspec.msgpack.encode([(1, False, b"junk")]))),
-        (VOTES, b"\x91\x01"),
-        (OFFER, msgspec.msgpack.encode("forty")),
+        *((SUBMIT_CALL, body) for body in (b"", b"\xc1", b"\x91\x01", msgspec.msgpack.encode([(1, False, b"junk")]))),
+        (TALLY_VOTES_CALL, b"\x91\x01"),
+        (SNAPSHOT_OFFER_CALL, msgspec.msgpack.encode("forty")),
     ],
 )
 async def test_a_malformed_question_is_refused_as_a_whole(
@@ -59,7 +59,7 @@ async def test_a_malformed_question_is_refused_as_a_whole(
 @pytest.mark.skipif(not ADDRESSES.exists() or f"{1:032x}" not in ADDRESSES.read_text(), reason="needs IPv6")
 async def test_a_member_may_have_an_ipv6_address(desk: Desk, papers: Papers) -> None:
     async with reached(desk, papers, host="::1") as way:
-        assert await SUBMIT.send_to_peer(way, "n2", []) == []
+        assert await SUBMIT_CALL.send_to_peer(way, "n2", []) == []
 
 
 async def test_a_stopping_member_closes_each_connection_with_its_answer(desk: Desk, papers: Papers) -> None:
@@ -67,7 +67,7 @@ async def test_a_stopping_member_closes_each_connection_with_its_answer(desk: De
     async with reached(desk, papers) as way:
         for stopping, kept in ((False, 1), (True, 0)):
             desk.stopping = stopping
-            assert await SUBMIT.send_to_peer(way, "n2", []) == []
+            assert await SUBMIT_CALL.send_to_peer(way, "n2", []) == []
             assert len(way._session.connector._conns) == kept  # type: ignore[union-attr]
 
 
@@ -76,15 +76,18 @@ async def test_a_member_can_borrow_and_read_a_snapshot(papers: Papers) -> None:
     lender.donor = SnapshotDonor("n2", shelf, ManualClock())
     [manifest] = shelf.manifests()
     async with reached(lender, papers) as way:
-        assert await NEWEST.send_to_peer(way, "n2", None) == manifest
-        assert await PIECE.send_to_peer(way, "n2", (7, "000001.sst", 0, 10)) is None
-        assert await OFFER.send_to_peer(way, "n2", 8) is None
-        offer = await OFFER.send_to_peer(way, "n2", 7)
+        assert await NEWEST_SNAPSHOT_CALL.send_to_peer(way, "n2", None) == manifest
+        assert await SNAPSHOT_CHUNK_CALL.send_to_peer(way, "n2", (7, "000001.sst", 0, 10)) is None
+        assert await SNAPSHOT_OFFER_CALL.send_to_peer(way, "n2", 8) is None
+        offer = await SNAPSHOT_OFFER_CALL.send_to_peer(way, "n2", 7)
         assert offer is not None
         [file] = offer.files
         assert (offer.donor, offer.manifest, file.size) == ("n2", manifest, len(shelf.content))
-        pieces = [await PIECE.send_to_peer(way, "n2", (7, file.name, at, 300)) for at in range(0, file.size, 300)]
+        pieces = [
+            await SNAPSHOT_CHUNK_CALL.send_to_peer(way, "n2", (7, file.name, at, 300))
+            for at in range(0, file.size, 300)
+        ]
         assert b"".join(filter(None, pieces)) == shelf.content
-        assert await PIECE.send_to_peer(way, "n2", (7, "../witness", 0, 10)) is None
+        assert await SNAPSHOT_CHUNK_CALL.send_to_peer(way, "n2", (7, "../witness", 0, 10)) is None
         with pytest.raises(UnreachableError):
-            await NEWEST.send_to_peer(way, "n3", None)
+            await NEWEST_SNAPSHOT_CALL.send_to_peer(way, "n3", None)

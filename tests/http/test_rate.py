@@ -29,40 +29,40 @@ def clock() -> ManualClock:
 
 def test_a_bucket_holds_the_tokens_of_one_second(clock: ManualClock) -> None:
     buckets = TokenBuckets(10, clock)
-    assert [buckets.take_tokens("a", 1) for _ in range(10)] == [0.0] * 10
-    assert buckets.take_tokens("a", 1) == pytest.approx(0.1)
-    assert buckets.take_tokens("b", 1) == 0.0
+    assert [buckets.take_tokens_or_get_wait_seconds("a", 1) for _ in range(10)] == [0.0] * 10
+    assert buckets.take_tokens_or_get_wait_seconds("a", 1) == pytest.approx(0.1)
+    assert buckets.take_tokens_or_get_wait_seconds("b", 1) == 0.0
     clock.advance(0.3)
-    assert buckets.take_tokens("a", 3) == 0.0
-    assert buckets.take_tokens("a", 2) == pytest.approx(0.2)
+    assert buckets.take_tokens_or_get_wait_seconds("a", 3) == 0.0
+    assert buckets.take_tokens_or_get_wait_seconds("a", 2) == pytest.approx(0.2)
     clock.advance(3600)
-    assert buckets.take_tokens("a", 10) == 0.0
-    assert buckets.take_tokens("a", 1) > 0, "idle hours fill a bucket once"
+    assert buckets.take_tokens_or_get_wait_seconds("a", 10) == 0.0
+    assert buckets.take_tokens_or_get_wait_seconds("a", 1) > 0, "idle hours fill a bucket once"
 
 
 def test_a_full_bucket_accepts_a_larger_batch_and_then_needs_longer_to_refill(clock: ManualClock) -> None:
     buckets = TokenBuckets(10, clock)
-    assert buckets.take_tokens("a", 50) == 0.0
-    assert buckets.take_tokens("a", 1) == pytest.approx(4.1)
-    assert buckets.take_tokens("a", 50) == pytest.approx(5.0)
+    assert buckets.take_tokens_or_get_wait_seconds("a", 50) == 0.0
+    assert buckets.take_tokens_or_get_wait_seconds("a", 1) == pytest.approx(4.1)
+    assert buckets.take_tokens_or_get_wait_seconds("a", 50) == pytest.approx(5.0)
     clock.advance(5)
-    assert buckets.take_tokens("a", 50) == 0.0
+    assert buckets.take_tokens_or_get_wait_seconds("a", 50) == 0.0
 
 
 def test_a_rate_of_0_means_unlimited_and_stores_nothing(clock: ManualClock) -> None:
     buckets = TokenBuckets(0, clock)
-    assert buckets.take_tokens("a", 1_000_000) == 0.0
+    assert buckets.take_tokens_or_get_wait_seconds("a", 1_000_000) == 0.0
     assert len(buckets) == 0
 
 
 def test_the_number_of_buckets_is_limited_and_the_busiest_are_kept(clock: ManualClock) -> None:
     buckets = TokenBuckets(1, clock)
     for number in range(rate.BUCKETS_MAX + 100):
-        buckets.take_tokens(f"{number}", 1)
-        buckets.take_tokens("busy", 1)
+        buckets.take_tokens_or_get_wait_seconds(f"{number}", 1)
+        buckets.take_tokens_or_get_wait_seconds("busy", 1)
     assert len(buckets) == rate.BUCKETS_MAX
-    assert buckets.take_tokens("busy", 1) > 0
-    assert buckets.take_tokens("0", 1) == 0.0
+    assert buckets.take_tokens_or_get_wait_seconds("busy", 1) > 0
+    assert buckets.take_tokens_or_get_wait_seconds("0", 1) == 0.0
 
 
 LIMITED = Unavailable(Code.RATE_LIMITED, admitted=False, reason="too many")

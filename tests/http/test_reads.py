@@ -9,11 +9,11 @@ import pytest
 
 from cluster.config.node import UNMATCHABLE_READ_TOKENS
 from cluster.http import records
-from cluster.http.members import MemberReports
+from cluster.http.members import MemberReportCollector
 from cluster.http.read_throttle import READS_PER_ITERATION
 from cluster.http.state import SLICE_BYTES
 from cluster.integrity.earlier_state import ReplayedStep
-from cluster.node.look_back import LATEST, PastState
+from cluster.node.look_back import LATEST_LOG_POSITION, PastState
 from cluster.storage import store
 from cluster.storage.history import LogMark
 from swoosh import limits, state
@@ -126,7 +126,7 @@ async def test_changes_name_the_signer_and_are_paged(desk: Desk, ask: Caller) ->
     reply = await ask.get("/changes?from=1&limit=1")
     assert [(each["name"], each["changes"][0]["after"]) for each in reply.body["changes"]] == [("operator", "PAUSED")]
     assert (reply.body["next"], reply.body["index"]) == (2, 2)
-    assert desk.look_back.asked == [LogMark(1, LATEST), LogMark(3, LATEST)]
+    assert desk.look_back.asked == [LogMark(1, LATEST_LOG_POSITION), LogMark(3, LATEST_LOG_POSITION)]
     assert (await ask.get("/changes?from=1&to=2&limit=1")).body["next"] is None
 
 
@@ -255,11 +255,11 @@ async def test_decisions_are_found_by_project_and_by_id(desk: Desk, ask: Caller)
 
 
 async def test_rejections_of_all_members_are_merged(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def others(member_reports: MemberReports, call: object, question: str) -> list[list[bytes]]:
+    async def others(member_reports: MemberReportCollector, call: object, question: str) -> list[list[bytes]]:
         assert (call, question) == (records.REJECTIONS_CALL, "limit=3&everywhere=true")
         return [[b'{"at":9,"project":"b"}', b'{"at":7,"project":"d"}'], []]
 
-    monkeypatch.setattr(MemberReports, "ask_other_members", others)
+    monkeypatch.setattr(MemberReportCollector, "ask_other_members", others)
     monkeypatch.setattr(desk.store, "rejections", lambda *_: [[b'{"at":8,"project":"c"}', b'{"at":6,"project":"e"}']])
     found = (await ask.get("/rejections?limit=3&everywhere=true")).body["rejections"]
     assert [each["project"] for each in found] == ["b", "c", "d"]
@@ -283,7 +283,7 @@ async def test_a_long_search_in_the_rejections_does_not_block_other_requests(
             seen.append(turns)
             yield matching
 
-    monkeypatch.setattr(store, "REJECTIONS_PER_SLICE", 1)
+    monkeypatch.setattr(store, "REFUSALS_PER_SEARCH_STEP", 1)
     monkeypatch.setattr(desk.store, "rejections", slices)
     for number in range(8):
         desk.store.record_refusal(Refused(Code.WRONG_PHASE, ("x",), f"p{number}"), number)

@@ -7,7 +7,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from cluster.shhh.policy import decode_policy
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from swoosh import signing
 from swoosh.entry import ProposalItem
 from swoosh.hashing import digest
@@ -19,7 +19,7 @@ from tests.http.conftest import Caller, Serve
 
 def traces(desk: Desk) -> str:
     """Everything the desk stores: records, decisions, refusals, state."""
-    rows = (row for family in Family for row in desk.store.kv.iterate(family))
+    rows = (row for family in ColumnFamily for row in desk.store.kv.iterate(family))
     return b"\n".join(part for row in rows for part in row).decode("latin-1")
 
 

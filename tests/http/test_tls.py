@@ -171,7 +171,7 @@ def test_the_warning_comes_after_a_renewal_was_due(authority, days, quiet_for):
 
 
 def test_the_key_may_be_sealed(authority):
-    identity, recipient = secret_files.generate_identity()
+    identity, recipient = secret_files.generate_age_identity()
     secret_files.write_private_file(authority.file.with_name("age.key"), identity)
     authority.key.write_bytes(secret_files.encrypt_for_recipients(authority.key.read_bytes(), [recipient]))
     assert certificate_of(authority).describe_problem() is None

@@ -9,7 +9,7 @@ from cluster.agents.policy.views.cards import PageActionName
 from cluster.agents.policy.views.slices import run_without_pauses
 from cluster.http import board_metrics
 from cluster.node import boards
-from cluster.node.boards import IndexedBoards
+from cluster.node.boards import IndexedBoardCache
 from swoosh import state
 from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import BoardSnapshot
@@ -185,7 +185,7 @@ async def test_metrics_name_few_projects_and_none_without_a_token(desk, ask, pro
 
 
 async def test_a_board_is_indexed_in_slices_and_then_only_updated(serve, monkeypatch):
-    monkeypatch.setattr(boards, "SLICE", 2)
+    monkeypatch.setattr(boards, "TASKS_PER_SLICE", 2)
     desk = Desk(clock=Patient())
     ask = await serve(desk)
     desk.begins("atlas")
@@ -205,11 +205,11 @@ async def test_a_board_is_indexed_in_slices_and_then_only_updated(serve, monkeyp
 
 
 def test_the_index_is_right_whichever_versions_came_before(desk, monkeypatch):
-    monkeypatch.setattr(boards, "SLICE", 2)
+    monkeypatch.setattr(boards, "TASKS_PER_SLICE", 2)
     first = {"a": state.BoardTask("A", 1, after=("e",)), "b": state.BoardTask("B", 2), "c": state.BoardTask("C", 3)}
     first |= {"d": state.BoardTask("D", 4, after=("b",)), "e": state.BoardTask("E", 5, state="DROPPED")}
     second = first | {"b": replace(first["b"], state="MERGED"), "f": state.BoardTask("F", 6)}
-    indexed, project = IndexedBoards(), desk.machine.project("default")
+    indexed, project = IndexedBoardCache(), desk.machine.project("default")
     for tasks in (first, second, first, {}, second):
         regions = replace(project.regions, tasks=state.Tasks(entries=MerkleMap(tasks)))
         board = run_without_pauses(indexed.build_snapshot(replace(project, regions=regions))).board

@@ -12,7 +12,7 @@ import pytest
 
 from cluster.http.whoosh import councils, results
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
-from cluster.node.automatic_proposals import AutomaticProposals
+from cluster.node.automatic_proposals import AutomaticProposer
 from cluster.providers import lenient
 from cluster.providers.provider import Leadership
 from cluster.runtime.clock import ManualClock, SystemClock
@@ -623,7 +623,7 @@ async def test_an_issue_is_a_task_that_agents_without_keys_do(
 
     assert await say("claim", "ada") == (200, "claimed")
     leadership = Leadership(1, desk.machine, desk.clock, NodeKey.from_private_key(KEYS["node"].private), desk.submit)
-    steward = AutomaticProposals(leadership, boots_default=False)
+    steward = AutomaticProposer(leadership, boots_default=False)
     assert await steward._collect_due_proposals([COUNCIL]) == [], (
         "the claim shows that she is there, though she never registered"
     )

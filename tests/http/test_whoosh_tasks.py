@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from cluster.node.indexes import TasksByStatus
+from cluster.node.indexes import TaskStatusIndex
 from swoosh import limits
 from swoosh.hashing import digest
 from tests.helpers.desk import Desk
@@ -238,7 +238,7 @@ async def test_requests_read_only_the_projects_that_have_changed(desk, ask, monk
 
 async def test_a_reader_that_hangs_up_leaves_the_index_whole(desk):
     desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": f"t-{number}", "title": "T"} for number in range(200)]})
-    index = TasksByStatus(desk.machine, desk.clock)
+    index = TaskStatusIndex(desk.machine, desk.clock)
     desk.on_applied.append(index.on_applied)
     reader = asyncio.ensure_future(index.refresh())
     await asyncio.sleep(0)

@@ -33,11 +33,11 @@ def ask(question: PastStateQuery, newer: list[HistoryEntry], ledger: Ledger) -> 
         if newer:
             yield msgspec.msgpack.encode(newer)
         yield msgspec.msgpack.encode([])
-        keys = msgspec.msgpack.decode(answers.getvalue()[files.LENGTH_BYTES :], type=list[LedgerKey])
+        keys = msgspec.msgpack.decode(answers.getvalue()[files.FRAME_LENGTH_BYTES :], type=list[LedgerKey])
         found = [(*key, ledger(*key)) for key in keys]
         yield msgspec.msgpack.encode([(name, key, idempotency.encode(row)) for name, key, row in found if row])
 
-    return earlier_state.answer_query(question, told(), answers, history().chart)
+    return earlier_state.reconstruct_past_state(question, told(), answers, history().chart)
 
 
 LATER = 1 << 60

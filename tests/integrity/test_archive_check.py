@@ -8,9 +8,9 @@ import pytest
 
 from chaos.workload import steer
 from cluster.integrity.archive_check import ArchiveCheck
-from cluster.integrity.stored import open_for_check
+from cluster.integrity.stored import open_store_for_check
 from cluster.storage import archive
-from cluster.storage.archive import ArchivingCluster, DiskFolder
+from cluster.storage.archive import ArchivingCluster, DiskArchiveFolder
 from cluster.storage.oldest_records import iterate_oldest_steps
 from swoosh.hashing import hash_entries
 from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
@@ -20,7 +20,7 @@ class Archived:
     """A project that has lost two tasks and its first nine records, in three files."""
 
     def __init__(self, path):
-        self.solo, self.folder = StoredSolo(), DiskFolder(path)
+        self.solo, self.folder = StoredSolo(), DiskArchiveFolder(path)
         self.home = path / self.solo.machine.cluster_id / "default"
         solo = self.solo
         solo.set_period()
@@ -42,7 +42,7 @@ class Archived:
 
     def archive(self, count):
         steps = [step for step, _ in islice(iterate_oldest_steps(self.solo.store, "default"), count)]
-        self.write(archive.build_records_file("default", self.solo.store.first_seq("default"), steps))
+        self.write(archive.build_records_file("default", self.solo.store.read_first_stored_seq("default"), steps))
 
     def remove(self, count):
         self.archive(count)
@@ -50,7 +50,7 @@ class Archived:
         self.solo.must("RECORDS_REMOVED", self.solo.removal(count) | {"archived": True})
 
     def check(self):
-        check = ArchiveCheck(open_for_check(self.solo.kv, self.solo.chart), self.folder)
+        check = ArchiveCheck(open_store_for_check(self.solo.kv, self.solo.chart), self.folder)
         check.run()
         return check
 
@@ -152,13 +152,13 @@ def test_the_folder_of_an_erased_project_may_be_deleted(archived):
 
 def test_what_an_earlier_cluster_did_after_its_backup_is_not_part_of_the_history(archived):
     cluster_id = archived.solo.machine.cluster_id
-    steps = list(archive.read_steps(archived.folder, [ArchivingCluster(cluster_id)], "default"))
+    steps = list(archive.read_archived_steps(archived.folder, [ArchivingCluster(cluster_id)], "default"))
     backed_up_at = archive.wal.decode_wal_record(steps[4].step.record).index
     restored = [ArchivingCluster(cluster_id, backed_up_at), ArchivingCluster("the-new-one")]
-    assert [each.seq for each in archive.read_steps(archived.folder, restored, "default", 2)] == [2, 3, 4, 5]
+    assert [each.seq for each in archive.read_archived_steps(archived.folder, restored, "default", 2)] == [2, 3, 4, 5]
 
 
 def test_a_missing_folder_is_not_created(archived, tmp_path):
-    archived.folder = DiskFolder(tmp_path / "unmounted")
+    archived.folder = DiskArchiveFolder(tmp_path / "unmounted")
     with pytest.raises(FileNotFoundError):
         archived.archive(1)

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 import swoosh.machine
-from cluster.integrity.checkpoints import KEPT, find_majority_hash
+from cluster.integrity.checkpoints import REMEMBERED_HASHES_MAX, find_majority_hash
 from cluster.node.parts import NodeIntervals
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from swoosh import reducer
 from swoosh.entry import CheckpointItem
 from swoosh.hashing import digest
@@ -86,7 +86,9 @@ def test_a_checkpoint_changes_no_hash() -> None:
         before = group.converge()
         settled = leader.node.store.checkpoint
         assert settled is not None
-        records = {name: [row for _, row in group.node(name).store.kv.iterate(Family.WAL)] for name in group.names}
+        records = {
+            name: [row for _, row in group.node(name).store.kv.iterate(ColumnFamily.WAL)] for name in group.names
+        }
         assert len({tuple(rows) for rows in records.values()}) == 1
         assert not any(b"checkpoint" in line for line in records[leader.name])
         leader.node.checkpoints._wanted = True  # one more, with nothing in between
@@ -105,12 +107,12 @@ def test_late_duplicate_and_unknown_reports_are_ignored() -> None:
         assert settled is not None
         for index in (0, 1, settled.at, end + 1, end + 10**6):
             for _ in range(2):
-                leader.run(lambda index=index: checkpoints.on_report(peer, {"index": index, "hash": HASH}))  # type: ignore[misc]
+                leader.run(lambda index=index: checkpoints.on_hash_report(peer, {"index": index, "hash": HASH}))  # type: ignore[misc]
         group.run(3.0)
         assert leader.raft.last_index == end and checkpoints.halted is None and len(group.live()) == 3
-        for index in range(end + 1, end + 10 * KEPT):
-            checkpoints.on_report(peer, {"index": index, "hash": HASH})
-        assert len(checkpoints._reports[peer]) == KEPT
+        for index in range(end + 1, end + 10 * REMEMBERED_HASHES_MAX):
+            checkpoints.on_hash_report(peer, {"index": index, "hash": HASH})
+        assert len(checkpoints._reports[peer]) == REMEMBERED_HASHES_MAX
         work(group, leader.name)
         group.converge()
         assert len(group.live()) == 3
@@ -211,7 +213,7 @@ def test_a_node_with_a_failed_check_asks_the_others_and_stays_down_if_it_differs
         odd = leader if leads else others(group, leader)[0]
         work(group, leader.name, 3)
         lose_a_bit(odd)
-        group.spawn(odd.node.checkpoints.compare_and_stop("a record differs"), odd)
+        group.spawn(odd.node.checkpoints.compare_hashes_and_exit("a record differs"), odd)
         group.run_until(lambda: not odd.alive)
         facts = stopped_as_diverged(odd)
         assert facts["agreed"] != facts["ours"]
@@ -226,7 +228,7 @@ def test_a_node_with_a_failed_replay_may_restart_if_all_nodes_have_its_state() -
         leader = group.leading()
         work(group, leader.name, 3)
         odd = others(group, leader)[0]
-        group.spawn(odd.node.checkpoints.compare_and_stop("a record differs"), odd)
+        group.spawn(odd.node.checkpoints.compare_hashes_and_exit("a record differs"), odd)
         group.run_until(lambda: not odd.alive)
         assert stopped_as_diverged(odd)["report"] == "a record differs"
         odd.start()

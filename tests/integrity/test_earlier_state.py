@@ -19,8 +19,8 @@ from cluster.node.look_back import PastStateReader
 from cluster.runtime.clock import SystemClock
 from cluster.storage import history as files
 from cluster.storage import layout
-from cluster.storage.history import LIMITS, History, LogMark
-from cluster.storage.kv import Family, KeyValueBatch, MemoryKeyValue
+from cluster.storage.history import DEFAULT_HISTORY_LIMITS, History, LogMark
+from cluster.storage.kv import ColumnFamily, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import state
 from swoosh.outcome import Accepted
@@ -47,7 +47,7 @@ def kept_upto(where: Path, index: int) -> None:
     """Keep the entries up to an index, as a node does after a snapshot there."""
     kv = MemoryKeyValue()
     recorded(kv, index)
-    update_history(where, LIMITS, kv, None)
+    update_history(where, DEFAULT_HISTORY_LIMITS, kv, None)
 
 
 @pytest.fixture
@@ -122,9 +122,9 @@ def test_a_node_that_fetched_a_snapshot_begins_anew_and_keeps_the_rest(where: Pa
     kv = MemoryKeyValue()
     store = recorded(kv, 50)
     batch = KeyValueBatch()
-    batch.delete_range(Family.LOG, layout.encode_number(0), layout.encode_number(40))
+    batch.delete_range(ColumnFamily.LOG, layout.encode_number(0), layout.encode_number(40))
     kv.write(batch, sync=True)
-    update_history(where, LIMITS, kv, None)
+    update_history(where, DEFAULT_HISTORY_LIMITS, kv, None)
     assert [(part.begin.index, part.end.index) for part in History(where).parts()] == [(0, 20), (50, 50)]
     assert store.position().index == 50
     assert hash_in(ask(at(where, "apollo", 20), [], ledger)) == after(20)["apollo"]
@@ -136,7 +136,7 @@ def test_a_node_of_an_earlier_release_begins_with_its_last_snapshot(tmp_path: Pa
     base, target = MemoryKeyValue(), MemoryKeyValue()
     recorded(base, 20)
     recorded(target, 50)
-    update_history(tmp_path / "history", LIMITS, target, base)
+    update_history(tmp_path / "history", DEFAULT_HISTORY_LIMITS, target, base)
     [part] = History(tmp_path / "history").parts()
     assert (part.begin.index, part.end.index) == (20, 50)
     assert hash_in(ask(at(tmp_path / "history", "apollo", 33), [], ledger)) == after(33)["apollo"]
@@ -145,7 +145,7 @@ def test_a_node_of_an_earlier_release_begins_with_its_last_snapshot(tmp_path: Pa
 
 def test_a_node_can_tell_all_it_has_before_it_is_refused(tmp_path: Path) -> None:
     told = iter([msgspec.msgpack.encode(history().entries[:3]), msgspec.msgpack.encode([])])
-    answer = earlier_state.answer_query(at(tmp_path, "apollo", 2), told, io.BytesIO(), history().chart)
+    answer = earlier_state.reconstruct_past_state(at(tmp_path, "apollo", 2), told, io.BytesIO(), history().chart)
     assert answer == StateNotKept("it is older than what is kept")
     assert next(told, None) is None
 

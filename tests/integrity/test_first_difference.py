@@ -7,9 +7,15 @@ from collections.abc import Mapping
 import msgspec
 import pytest
 
-from cluster.integrity.first_difference import CopyComparison, ProjectHead, RecordFields, StoredCopy, compare_copies
+from cluster.integrity.first_difference import (
+    CopyComparison,
+    ProjectHead,
+    RecordFields,
+    StoredStateCopy,
+    compare_state_copies,
+)
 from cluster.storage import layout, store
-from cluster.storage.kv import Family, KeyValueBatch, MemoryKeyValue
+from cluster.storage.kv import ColumnFamily, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import wal
 from tests.helpers.store_history import history, recorded
@@ -17,7 +23,7 @@ from tests.helpers.store_history import history, recorded
 LAST = len(history().entries)
 
 
-class Counted(StoredCopy):
+class Counted(StoredStateCopy):
     """Counts the records that are read."""
 
     reads = 0
@@ -36,12 +42,12 @@ def change_from(kv: MemoryKeyValue, project: str, first: int) -> int:
             record, window_id="wrong", prev_record_hash=previous or record.prev_record_hash
         )
         data = wal.encode(changed)
-        store._put_with_checksum(batch, Family.WAL, layout.record_key(project, record.seq), data)
+        store._put_with_checksum(batch, ColumnFamily.WAL, layout.build_record_key(project, record.seq), data)
         previous = wal.compute_record_hash(data)
     head = held.head(project)
     assert head is not None and previous is not None
     row = msgspec.json.encode(msgspec.structs.replace(head, wal_head=previous))
-    store._put_with_checksum(batch, Family.HEAD, layout.join_key(project), row)
+    store._put_with_checksum(batch, ColumnFamily.HEAD, layout.join_key(project), row)
     kv.write(batch, sync=True)
     return records[0].index
 
@@ -51,8 +57,8 @@ async def test_the_first_record_that_differs_is_found_with_few_reads(first: int)
     wrong = MemoryKeyValue()
     recorded(wrong)
     index = change_from(wrong, "apollo", first)
-    one, other = Counted(recorded(MemoryKeyValue())), StoredCopy(Store(wrong))
-    found = await compare_copies(one, other)
+    one, other = Counted(recorded(MemoryKeyValue())), StoredStateCopy(Store(wrong))
+    found = await compare_state_copies(one, other)
     assert found.upto == LAST and found.difference is not None
     assert (found.difference.entry, found.difference.project, found.difference.seq) == (index, "apollo", first)
     left, right = found.difference.records
@@ -64,17 +70,17 @@ async def test_the_earliest_of_several_projects_counts() -> None:
     wrong = MemoryKeyValue()
     recorded(wrong)
     indexes = [change_from(wrong, "gemini", 1), change_from(wrong, "apollo", 5)]
-    found = await compare_copies(StoredCopy(recorded(MemoryKeyValue())), StoredCopy(Store(wrong)))
+    found = await compare_state_copies(StoredStateCopy(recorded(MemoryKeyValue())), StoredStateCopy(Store(wrong)))
     assert found.difference is not None and found.difference.entry == min(indexes)
 
 
 async def test_a_copy_that_is_only_behind_does_not_differ() -> None:
-    one, other = StoredCopy(recorded(MemoryKeyValue(), 40)), StoredCopy(recorded(MemoryKeyValue()))
-    assert await compare_copies(one, other) == await compare_copies(other, one) == CopyComparison(40, None)
+    one, other = StoredStateCopy(recorded(MemoryKeyValue(), 40)), StoredStateCopy(recorded(MemoryKeyValue()))
+    assert await compare_state_copies(one, other) == await compare_state_copies(other, one) == CopyComparison(40, None)
 
 
 async def test_a_transition_that_only_one_side_accepted_is_a_difference() -> None:
-    class Lacks(StoredCopy):
+    class Lacks(StoredStateCopy):
         """Did not accept the last transition of a project, though it has applied the entry."""
 
         async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
@@ -86,23 +92,23 @@ async def test_a_transition_that_only_one_side_accepted_is_a_difference() -> Non
             return await super().record(project, seq) if seq <= ends[project].seq else None
 
     whole = recorded(MemoryKeyValue())
-    found = await compare_copies(Lacks(whole), StoredCopy(whole))
+    found = await compare_state_copies(Lacks(whole), StoredStateCopy(whole))
     assert found.difference is not None and found.difference.records[0] is None and found.difference.records[1]
 
 
 async def test_states_that_differ_under_equal_records_are_reported() -> None:
-    class Changed(StoredCopy):
+    class Changed(StoredStateCopy):
         async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
             index, ends = await super().read_heads()
             return index, {**ends, "apollo": ends["apollo"]._replace(state_hash="other")}
 
     whole = recorded(MemoryKeyValue())
-    found = await compare_copies(Changed(whole), StoredCopy(whole))
+    found = await compare_state_copies(Changed(whole), StoredStateCopy(whole))
     assert found.difference is not None and found.difference.records == (None, None)
     assert found.difference.project == "apollo"
 
 
-class Pruned(StoredCopy):
+class Pruned(StoredStateCopy):
     """Has removed the first eight records of a project."""
 
     async def first_seq(self, project: str) -> int:
@@ -118,7 +124,7 @@ async def test_only_records_that_both_sides_keep_are_compared(first: int, expect
     wrong = MemoryKeyValue()
     recorded(wrong)
     change_from(wrong, "apollo", first)
-    found = await compare_copies(Pruned(recorded(MemoryKeyValue())), StoredCopy(Store(wrong)))
+    found = await compare_state_copies(Pruned(recorded(MemoryKeyValue())), StoredStateCopy(Store(wrong)))
     assert found.difference is not None and (found.difference.seq, found.difference.may_be_earlier) == expected
 
 
@@ -126,5 +132,5 @@ async def test_removed_records_are_no_difference() -> None:
     whole = recorded(MemoryKeyValue())
     for seq, not_compared in ((4, ("apollo",)), (12, ())):
         index = wal.decode_wal_record(whole.record("apollo", seq) or b"").index
-        behind = StoredCopy(recorded(MemoryKeyValue(), index))
-        assert await compare_copies(Pruned(whole), behind) == CopyComparison(index, None, not_compared)
+        behind = StoredStateCopy(recorded(MemoryKeyValue(), index))
+        assert await compare_state_copies(Pruned(whole), behind) == CopyComparison(index, None, not_compared)

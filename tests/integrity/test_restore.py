@@ -21,15 +21,21 @@ from cluster.cli import main
 from cluster.integrity import restore, store_files, stored
 from cluster.integrity.earlier_state import AncestorCluster, PastStateQuery, ReconstructedState
 from cluster.integrity.keep_history import update_history
-from cluster.raft.journal import decode_meta
+from cluster.raft.journal import decode_journal_meta
 from cluster.runtime import exits
 from cluster.storage import backup, layout
 from cluster.storage import history as files
 from cluster.storage.backup import BackupContents
-from cluster.storage.history import LIMITS, History, HistoryLimits, LogMark
-from cluster.storage.kv import Delete, Family, RocksKeyValue
-from cluster.storage.snapshot_install import SnapshotFile, SnapshotOffer, describe_files, hash_file, read_chunk
-from cluster.storage.snapshots import MANIFEST_NAME, DiskSnapshotStorage
+from cluster.storage.history import DEFAULT_HISTORY_LIMITS, History, HistoryLimits, LogMark
+from cluster.storage.kv import ColumnFamily, Delete, RocksKeyValue
+from cluster.storage.snapshot_install import (
+    SnapshotFile,
+    SnapshotOffer,
+    describe_snapshot_files,
+    hash_file,
+    read_file_chunk,
+)
+from cluster.storage.snapshots import MANIFEST_FILE_NAME, DiskSnapshotStorage
 from cluster.storage.store import Divergence, Store
 from swoosh import genesis, snapshot
 from swoosh.proposal import CLUSTER
@@ -65,12 +71,12 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Path:
         for applied in told.applied[:APPLIED]:
             store.commit(applied)
             if applied.position.index == KEPT:
-                update_history(kept.directory, LIMITS, kv, None)
+                update_history(kept.directory, DEFAULT_HISTORY_LIMITS, kv, None)
         manifest = snapshot.build_manifest(told.machine(store), store.last_hlc)
         store.save_snapshot_manifest(APPLIED, snapshot.encode(manifest), oldest=APPLIED)
         shelf.checkpoint(kv, APPLIED)
         shelf.finish_blocking(manifest)
-    files = [path for path in shelf.path(APPLIED).iterdir() if path.name != MANIFEST_NAME]
+    files = [path for path in shelf.path(APPLIED).iterdir() if path.name != MANIFEST_FILE_NAME]
     offer = SnapshotOffer(
         "n1", manifest, tuple(SnapshotFile(path.name, path.stat().st_size, hash_file(path)) for path in files)
     )
@@ -79,11 +85,13 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 async def _save(path: Path, contents: BackupContents, shelf: DiskSnapshotStorage, kept: History) -> None:
-    places = {backup.STORE: shelf.path(APPLIED), backup.HISTORY: kept.directory}
-    contents = msgspec.structs.replace(contents, history=await describe_files(kept.directory, kept.list_files()))
-    with backup.open_for_writing(path) as file:
-        async for piece in backup.stream_archive(
-            contents, lambda folder, each, offset: read_chunk(places[folder] / each.name, offset, 1 << 20)
+    places = {backup.STORE_FOLDER_PREFIX: shelf.path(APPLIED), backup.HISTORY_FOLDER_PREFIX: kept.directory}
+    contents = msgspec.structs.replace(
+        contents, history=await describe_snapshot_files(kept.directory, kept.list_files())
+    )
+    with backup.open_backup_for_writing(path) as file:
+        async for piece in backup.stream_backup_archive(
+            contents, lambda folder, each, offset: read_file_chunk(places[folder] / each.name, offset, 1 << 20)
         ):
             file.write(piece)
 
@@ -123,8 +131,11 @@ def _is_whole(home: Path, upto: int) -> None:
     told, settings = history(), config.load_config(home / "swoosh.toml", {})
     assert store_files.diagnose_store(settings, told.chart).exit_code is None
     with exits.raise_instead_of_exiting(), closing(RocksKeyValue.open(settings.store_path)) as kv:
-        found, meta = stored.open_for_check(kv, told.chart), decode_meta(kv.get(Family.META, layout.RAFT))
-        assert (meta.node, meta.vote, kv.get(Family.META, layout.MEMBERS)) == (home.name, None, None)
+        found, meta = (
+            stored.open_store_for_check(kv, told.chart),
+            decode_journal_meta(kv.get(ColumnFamily.META, layout.RAFT_STATE_KEY)),
+        )
+        assert (meta.node, meta.vote, kv.get(ColumnFamily.META, layout.MEMBERS_KEY)) == (home.name, None, None)
         assert found.store.position().index == upto + RESTORE_INDEX_GAP
         assert genesis.list_earlier_cluster_ids(found.genesis) == (told.cluster_id,)
         for applied in told.applied[:upto]:
@@ -230,7 +241,7 @@ def _diverge(home: Path) -> None:
 
 def _lose_a_row(home: Path) -> None:
     with closing(RocksKeyValue.open(home / "store")) as kv:
-        overwrite(kv, Delete(Family.PROJECT, next(iter(kv.iterate(Family.PROJECT)))[0]))
+        overwrite(kv, Delete(ColumnFamily.PROJECT, next(iter(kv.iterate(ColumnFamily.PROJECT)))[0]))
 
 
 def _cut(home: Path) -> None:
@@ -305,4 +316,4 @@ def test_of_several_stopped_nodes_the_one_with_the_newest_entry_counts(left: Pat
         write_log(kv, history().entries[:KEPT])
         create(kv)
     nodes = [tmp_path / "behind", shutil.copytree(left, tmp_path / "ahead")]
-    assert restore.load_from_stores(nodes, tmp_path / "new", history().chart).origin.index == LAST
+    assert restore.load_from_most_advanced_store(nodes, tmp_path / "new", history().chart).origin.index == LAST

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from cluster.integrity.scrubber import SLICE_STEPS, StoreScrubber
+from cluster.integrity.scrubber import STEPS_PER_SLICE_MAX, StoreScrubber
 from cluster.runtime.clock import ManualClock
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValue, MemoryKeyValue, Put
-from cluster.storage.store import Checkpoint, Divergence, Store
+from cluster.storage.kv import ColumnFamily, KeyValue, MemoryKeyValue, Put
+from cluster.storage.store import Divergence, StateHashCheckpoint, Store
 from swoosh.entry import CheckpointItem, OutboxDeliveredItem
 from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
@@ -37,7 +37,7 @@ def filled(kv: KeyValue) -> Store:
     for offset, note in enumerate((settled, undecided), 1):
         there = type(position)(position.index + offset, position.term, position.stamp_us)
         store.commit(Applied(there, notes=(note, delivered)))
-    assert all(next(kv.iterate(family), None) is not None for family in Family)
+    assert all(next(kv.iterate(family), None) is not None for family in ColumnFamily)
     return store
 
 
@@ -47,17 +47,17 @@ def scrubber(store: Store, clock: ManualClock | None = None) -> StoreScrubber:
 
 
 def whole_pass(store: Store) -> int:
-    return sum(1 for _ in scrubber(store).verify_everything())
+    return sum(1 for _ in scrubber(store).verify_whole_store())
 
 
 def test_an_intact_store_is_read_to_the_end(kv: KeyValue) -> None:
     store = filled(kv)
-    rows = sum(1 for family in Family for _ in kv.iterate(family))
+    rows = sum(1 for family in ColumnFamily for _ in kv.iterate(family))
     assert whole_pass(store) > rows, "every row, and every record once more in its chain"
 
 
-@pytest.mark.parametrize("family", list(Family))
-def test_a_flipped_bit_is_found_in_every_family(kv: KeyValue, family: Family) -> None:
+@pytest.mark.parametrize("family", list(ColumnFamily))
+def test_a_flipped_bit_is_found_in_every_family(kv: KeyValue, family: ColumnFamily) -> None:
     store = filled(kv)
     rows = list(kv.iterate(family))
     for key, value in rows if isinstance(kv, MemoryKeyValue) else FIXED.sample(rows, min(3, len(rows))):
@@ -67,7 +67,7 @@ def test_a_flipped_bit_is_found_in_every_family(kv: KeyValue, family: Family) ->
         flipped[bit // 8] ^= 1 << bit % 8
         overwrite(kv, Put(family, key, bytes(flipped)))
         with pytest.raises(CorruptDataError) as caught:
-            list(reader.verify_everything())
+            list(reader.verify_whole_store())
         overwrite(kv, Put(family, key, value))
         print(family, key, bit, caught.value)
     whole_pass(store)
@@ -76,28 +76,30 @@ def test_a_flipped_bit_is_found_in_every_family(kv: KeyValue, family: Family) ->
 @pytest.mark.parametrize(
     ("family", "change", "fault"),
     [
-        (Family.REGISTRY, {"expires_at": 1}, "in memory it is"),
-        (Family.PROJECT, {"Phase": "ELSEWHERE"}, "apollo"),
-        (Family.WAL, {"signer": "another"}, "apollo after seq 0"),
+        (ColumnFamily.REGISTRY, {"expires_at": 1}, "in memory it is"),
+        (ColumnFamily.PROJECT, {"Phase": "ELSEWHERE"}, "apollo"),
+        (ColumnFamily.WAL, {"signer": "another"}, "apollo after seq 0"),
     ],
 )
-def test_a_row_rewritten_with_the_right_checksum_is_found(family: Family, change: dict[str, Any], fault: str) -> None:
+def test_a_row_rewritten_with_the_right_checksum_is_found(
+    family: ColumnFamily, change: dict[str, Any], fault: str
+) -> None:
     kv = MemoryKeyValue()
     store = filled(kv)
     reader = scrubber(store)
-    within = () if family is Family.REGISTRY else layout.prefix_range("apollo")
+    within = () if family is ColumnFamily.REGISTRY else layout.build_prefix_range("apollo")
     forge(kv, family, next(kv.iterate(family, *within))[0], **change)
     with pytest.raises(CorruptDataError, match=fault):
-        list(reader.verify_everything())
+        list(reader.verify_whole_store())
 
 
 def test_the_checkpoint_survives_in_the_store() -> None:
     kv = MemoryKeyValue()
     store = filled(kv)
     end = store.position()
-    settled = Checkpoint(end.index - 2, "sha256-" + "0" * 64, ("n1", "n2"), end.stamp_us)
+    settled = StateHashCheckpoint(end.index - 2, "sha256-" + "0" * 64, ("n1", "n2"), end.stamp_us)
     assert store.checkpoint == Store(kv).checkpoint == settled
-    assert store.halt == Store(kv).halt == Checkpoint(end.index - 1, "", ("n1",), end.stamp_us)
+    assert store.halt == Store(kv).halt == StateHashCheckpoint(end.index - 1, "", ("n1",), end.stamp_us)
     position = type(end)(end.index + 1, end.term, end.stamp_us)
     store.commit(Applied(position, notes=(CheckpointItem(end.index, "sha256-" + "1" * 64, ("n2", "n3")),)))
     assert Store(kv).halt is None and store.halt is None
@@ -110,10 +112,10 @@ def test_the_checkpoint_survives_in_the_store() -> None:
 # --- how it goes about it ---------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("most", [SLICE_STEPS, 1])
+@pytest.mark.parametrize("most", [STEPS_PER_SLICE_MAX, 1])
 def test_the_number_of_rows_read_between_two_pauses_is_limited(most: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """A store that is read one row at a time has as many pauses as one that is 32 times as large."""
-    monkeypatch.setattr("cluster.integrity.scrubber.SLICE_STEPS", most)
+    monkeypatch.setattr("cluster.integrity.scrubber.STEPS_PER_SLICE_MAX", most)
     store = filled(MemoryKeyValue())
     clock = ManualClock()
     reader = scrubber(store, clock)
@@ -165,8 +167,8 @@ def test_a_pass_that_is_given_up_does_not_count_and_the_next_begins_at_once() ->
         for number in range(10):
             group.propose(leader.name, group.create(f"p{number}"))
         reader = leader.node.scrubber
-        group.run_until(lambda: reader.steps > SLICE_STEPS)
+        group.run_until(lambda: reader.steps > STEPS_PER_SLICE_MAX)
         reader.restart_pass()
-        group.run_until(lambda: reader.steps <= SLICE_STEPS, 1.0)
+        group.run_until(lambda: reader.steps <= STEPS_PER_SLICE_MAX, 1.0)
         assert reader.passes == 0
         group.run_until(lambda: reader.passes == 1)

@@ -23,7 +23,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage.kv import RocksKeyValue
-from cluster.storage.snapshot_install import CURRENT_NAME, READY_NAME
+from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME, READY_MARKER_FILE_NAME
 from cluster.storage.snapshots import DiskSnapshotStorage
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileWitness
@@ -95,13 +95,13 @@ def test_a_damaged_store_is_distinguished_from_one_that_must_be_kept(home: Path)
     assert stop.value.code is ExitCode.ROLLED_BACK
     kv.close()
     assert store_files.diagnose_store(found).exit_code is ExitCode.ROLLED_BACK
-    assert store_files.diagnose_store(found).replaceable
+    assert store_files.diagnose_store(found).is_replaceable
     other = home.parent / "node-2"
     for name in ("store", "witness"):
         (home / name).rename(home / f"{name}.mine")
         (other / name).rename(home / name)
     assert store_files.diagnose_store(found).exit_code is ExitCode.MISCONFIGURED
-    assert not store_files.diagnose_store(found).replaceable
+    assert not store_files.diagnose_store(found).is_replaceable
     (home / "witness").unlink()
     assert store_files.diagnose_store(found).exit_code is ExitCode.DAMAGED
     shutil.rmtree(home / "store")
@@ -111,7 +111,7 @@ def test_a_damaged_store_is_distinguished_from_one_that_must_be_kept(home: Path)
 def test_a_replaced_store_is_kept_next_to_the_new_one(home: Path) -> None:
     found, chart = settings(home), config.packaged_chart()
     for number in (1, 2):
-        moved = store_files.set_aside(found)
+        moved = store_files.set_store_aside(found)
         assert [path.name for path in moved] == [f"store.damaged-{number}", f"witness.damaged-{number}"]
         store_files.create_store(found, found.load_genesis(), chart, SeededEntropy(number), rejoining=True)
         assert store_files.diagnose_store(found).rejoining
@@ -134,14 +134,14 @@ def test_the_manual_brings_back_a_store_that_was_replaced_by_mistake(home: Path)
     deleted = re.search(r"delete the new (.*?), as far\s+as", steps, re.DOTALL)
     assert deleted and "Rename *everything* under `aside` back" in steps
     found.store_path.rename(home / "store-1")
-    (home / CURRENT_NAME).write_text("store-1")
+    (home / CURRENT_STORE_FILE_NAME).write_text("store-1")
     (found.snapshots_path / "30").mkdir(parents=True)
     before = sorted(home.rglob("*"))
-    aside = store_files.set_aside(found)
+    aside = store_files.set_store_aside(found)
     store_files.create_store(found, found.load_genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
     found.store_path.rename(home / "store-2")
-    (home / CURRENT_NAME).write_text("store-2")
-    (home / READY_NAME).write_text("{}")
+    (home / CURRENT_STORE_FILE_NAME).write_text("store-2")
+    (home / READY_MARKER_FILE_NAME).write_text("{}")
     for pattern in re.findall("`(.+?)`", deleted[1]):
         for path in home.glob(pattern):
             if ".damaged-" not in path.name:
@@ -155,7 +155,7 @@ def test_the_manual_brings_back_a_store_that_was_replaced_by_mistake(home: Path)
 def test_a_process_started_with_rejoin_can_install_a_snapshot_later(home: Path) -> None:
     """The process restarts itself with the same command, on a store that was accepted long ago."""
     found = settings(home)
-    (home / READY_NAME).write_text("{}")
+    (home / READY_MARKER_FILE_NAME).write_text("{}")
     before = sorted(home.iterdir())
     replace_store(found, found.load_genesis(), config.packaged_chart(), confirmed=True)
     assert sorted(home.iterdir()) == before
@@ -178,10 +178,10 @@ def test_an_unfinished_store_is_made_again(home: Path) -> None:
     """A power cut can happen between the two renames, or before the new store has its first record."""
     found = settings(home)
     found.store_path.rename(home / "store.damaged-1")
-    assert store_files.diagnose_store(found).replaceable
-    assert [path.name for path in store_files.set_aside(found)] == ["witness.damaged-2"]
+    assert store_files.diagnose_store(found).is_replaceable
+    assert [path.name for path in store_files.set_store_aside(found)] == ["witness.damaged-2"]
     RocksKeyValue.create(found.store_path).close()
-    assert store_files.diagnose_store(found).replaceable
+    assert store_files.diagnose_store(found).is_replaceable
 
 
 # --- other users ------------------------------------------------------------------------------------------------------
@@ -212,7 +212,7 @@ def test_a_store_that_is_closed_to_the_user_is_not_replaced(shared: Path, name: 
         with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
             replace_store(found, found.load_genesis(), chart, confirmed=True)
     assert condition.exit_code is stop.value.code is ExitCode.MISCONFIGURED, condition
-    assert not condition.replaceable
+    assert not condition.is_replaceable
     assert f"{closed} belongs to " in condition.reason
     assert condition.reason.endswith(f" {shared}"), "the command that opens it"
     assert sorted(shared.iterdir()) == before
@@ -222,7 +222,7 @@ def test_a_store_that_is_closed_to_the_user_is_not_replaced(shared: Path, name: 
 def test_the_user_of_a_node_can_open_a_store_that_root_made_or_examined(shared: Path) -> None:
     found, umask = settings(shared), os.umask(0o077)
     try:
-        store_files.set_aside(found)
+        store_files.set_store_aside(found)
         store_files.create_store(found, found.load_genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
         assert store_files.diagnose_store(found).rejoining
     finally:

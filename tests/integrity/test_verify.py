@@ -16,13 +16,13 @@ import pytest
 
 from chaos.workload.solo import Solo, key_of, next_chart
 from cluster.integrity import background, verify
-from cluster.integrity.stored import Finding
+from cluster.integrity.stored import IntegrityFinding
 from cluster.integrity.verify import IntegrityReport
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
 from cluster.storage import layout, store
-from cluster.storage.kv import Delete, DeleteRange, Family, KeyValue, MemoryKeyValue, Put, RocksKeyValue
+from cluster.storage.kv import ColumnFamily, Delete, DeleteRange, KeyValue, MemoryKeyValue, Put, RocksKeyValue
 from cluster.storage.snapshots import DiskSnapshotStorage, SnapshotTaker
 from cluster.storage.store import Divergence, Store
 from swoosh import canonical, genesis, proposal, signing, snapshot, state
@@ -54,7 +54,7 @@ def replayed(kv: KeyValue, base: KeyValue | None = None) -> IntegrityReport:
     return verify.verify_by_replay(kv, history().chart, base, audited=True)
 
 
-def checks(findings: tuple[Finding, ...]) -> set[str]:
+def checks(findings: tuple[IntegrityFinding, ...]) -> set[str]:
     return {finding.check for finding in findings}
 
 
@@ -86,7 +86,7 @@ def test_a_replay_can_start_at_any_snapshot(base: int) -> None:
 def test_a_missing_replay_is_reported_and_is_not_a_finding() -> None:
     kv = MemoryKeyValue()
     recorded(kv)
-    overwrite(kv, DeleteRange(Family.LOG, b"", layout.encode_number(10)))
+    overwrite(kv, DeleteRange(ColumnFamily.LOG, b"", layout.encode_number(10)))
     report = replayed(kv)
     assert report.findings == ()
     assert "begins at index 10" in report.unchecked[0]
@@ -115,18 +115,18 @@ def another_result(kv: KeyValue) -> None:
     after = msgspec.structs.replace(project, regions=after_regions, region_hashes=hashes, state_hash=state_hash)
     for path, data in state.iter_changed_rows(project, after):
         assert data is not None
-        plant(kv, *layout.row_key(path), data)
+        plant(kv, *layout.build_row_key(path), data)
 
 
 def another_fact(kv: KeyValue) -> None:
     fact = next(Store(kv).facts())
-    forge(kv, Family.REGISTRY, layout.join_key(fact.kind, fact.subject), expires_at=fact.expires_at + 1)
+    forge(kv, ColumnFamily.REGISTRY, layout.join_key(fact.kind, fact.subject), expires_at=fact.expires_at + 1)
 
 
 def an_earlier_index(kv: KeyValue) -> None:
     """The next start would apply entries a second time."""
     before = history().applied[-3].position
-    plant(kv, Family.META, layout.APPLIED, store._pack_applied(before, Store(kv).last_hlc))
+    plant(kv, ColumnFamily.META, layout.APPLIED_POSITION_KEY, store._pack_applied_position(before, Store(kv).last_hlc))
 
 
 @pytest.mark.parametrize(
@@ -185,16 +185,16 @@ def test_a_store_marked_as_diverged_never_verifies() -> None:
 
 
 ZERO = "sha256-" + "0" * 64
-FOURTH = layout.record_key("apollo", 4)
+FOURTH = layout.build_record_key("apollo", 4)
 
 
-def first_key(kv: KeyValue, family: Family) -> bytes:
-    return next(kv.iterate(family, *layout.prefix_range("apollo")))[0]
+def first_key(kv: KeyValue, family: ColumnFamily) -> bytes:
+    return next(kv.iterate(family, *layout.build_prefix_range("apollo")))[0]
 
 
 def index_another_decision(kv: KeyValue) -> None:
     dr_id = msgspec.json.decode(next(Store(kv).decisions("apollo", 4, 1)))["dr_id"]
-    plant(kv, Family.DECISION, layout.decision_id_key(dr_id), layout.record_key("apollo", 5))
+    plant(kv, ColumnFamily.DECISION, layout.build_decision_id_key(dr_id), layout.build_record_key("apollo", 5))
 
 
 def change_the_last_record(kv: KeyValue) -> None:
@@ -206,15 +206,17 @@ def change_the_last_record(kv: KeyValue) -> None:
 LIES: dict[str, Callable[[KeyValue], None]] = {
     "a record": lambda kv: forge_record(kv, 3, signer="somebody else"),
     "the last record": change_the_last_record,
-    "a missing record": lambda kv: overwrite(kv, Delete(Family.WAL, layout.record_key("apollo", 5))),
-    "a decision": lambda kv: forge(kv, Family.DECISION, FOURTH, justification="because"),
+    "a missing record": lambda kv: overwrite(kv, Delete(ColumnFamily.WAL, layout.build_record_key("apollo", 5))),
+    "a decision": lambda kv: forge(kv, ColumnFamily.DECISION, FOURTH, justification="because"),
     "a decision, as if redacted": lambda kv: forge(
-        kv, Family.DECISION, FOURTH, justification="[REDACTED]", redactions=["justification"]
+        kv, ColumnFamily.DECISION, FOURTH, justification="[REDACTED]", redactions=["justification"]
     ),
     "the index of decisions": index_another_decision,
-    "a submission": lambda kv: forge(kv, Family.SUBMISSION, first_key(kv, Family.SUBMISSION), window_id="another"),
-    "the ledger": lambda kv: forge(kv, Family.LEDGER, first_key(kv, Family.LEDGER), intent=ZERO),
-    "the head": lambda kv: forge(kv, Family.HEAD, b"apollo", ledger_digest=ZERO),
+    "a submission": lambda kv: forge(
+        kv, ColumnFamily.SUBMISSION, first_key(kv, ColumnFamily.SUBMISSION), window_id="another"
+    ),
+    "the ledger": lambda kv: forge(kv, ColumnFamily.LEDGER, first_key(kv, ColumnFamily.LEDGER), intent=ZERO),
+    "the head": lambda kv: forge(kv, ColumnFamily.HEAD, b"apollo", ledger_digest=ZERO),
 }
 
 
@@ -239,8 +241,8 @@ def test_a_snapshot_that_differs_from_its_manifest_is_found() -> None:
     assert checks(examine(kv).findings) == {"state"}
 
 
-@pytest.mark.parametrize("family", layout.REPLICATED)
-def test_a_checkpoint_with_a_flipped_bit_in_any_row_is_not_installed(family: Family) -> None:
+@pytest.mark.parametrize("family", layout.REPLICATED_FAMILIES)
+def test_a_checkpoint_with_a_flipped_bit_in_any_row_is_not_installed(family: ColumnFamily) -> None:
     """Every row is tested, not only those that a machine loads, because a peer would copy the damage."""
     kv = MemoryKeyValue()
     held = recorded(kv)
@@ -419,7 +421,7 @@ def of_its_own(proposals: Callable[[Solo], None], *, insecure: bool = False) -> 
     proposals(solo)
     write_log(kv, [(1, 0, None), *solo.log])
     rows = genesis.build_initial_rows(solo.genesis, solo.chart)
-    held = Store.create(kv, rows, store.ORIGIN, {"genesis": genesis.encode(solo.genesis)})
+    held = Store.create(kv, rows, store.INITIAL_POSITION, {"genesis": genesis.encode(solo.genesis)})
     machine = Machine(solo.chart, solo.machine.cluster_id, held)
     for entry in [(1, 0, None), *solo.log]:
         held.commit(machine.apply(*entry))
@@ -457,8 +459,8 @@ async def test_a_separate_process_replays_from_one_snapshot_to_the_next(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     base, target = await taken(tmp_path)
-    assert await background.check_in_background(base, target, True) is None
-    assert await background.check_in_background(None, target, True) is None
+    assert await background.check_snapshot_in_background(base, target, True) is None
+    assert await background.check_snapshot_in_background(None, target, True) is None
     said = capsys.readouterr().out
     assert said.count("replayed") == 2
     assert sorted(path.name for path in (tmp_path / "snapshots").iterdir()) == sorted([base.name, target.name])
@@ -470,10 +472,10 @@ async def test_a_planted_difference_is_found_by_a_replay_alone(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     base, target = await taken(tmp_path, damage=lambda kv: forge_record(kv, 20, window_id="computed otherwise"))
-    assert await background.check_in_background(base, target, False) is None
+    assert await background.check_snapshot_in_background(base, target, False) is None
     said = capsys.readouterr().out
     assert "snapshot checked" in said and "replayed" not in said
-    report = await background.check_in_background(base, target, True)
+    report = await background.check_snapshot_in_background(base, target, True)
     assert report is not None and "computed otherwise" in report
 
 
@@ -481,9 +483,9 @@ async def test_a_planted_difference_is_found_by_a_replay_alone(
 @pytest.mark.timeout(600)
 async def test_a_damaged_snapshot_stops_the_node(tmp_path: Path) -> None:
     head = layout.join_key("apollo")
-    base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, Put(Family.HEAD, head, b"0000{}")))
+    base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, Put(ColumnFamily.HEAD, head, b"0000{}")))
     with pytest.raises(exits.FatalExit) as stopped:
-        await background.check_in_background(base, target, False)
+        await background.check_snapshot_in_background(base, target, False)
     assert stopped.value.code is ExitCode.DAMAGED
 
 
@@ -502,11 +504,11 @@ async def test_a_failed_attempt_to_check_does_not_stop_the_node(
 
     for lose in (damage, max(tables).unlink, lambda: shutil.rmtree(base)):
         lose()
-        assert await background.check_in_background(base, target, True) is None
+        assert await background.check_snapshot_in_background(base, target, True) is None
         said = capsys.readouterr().out
         assert "no determinism check" in said and "the snapshot before cannot be read" in said
     monkeypatch.setattr(sys, "executable", str(tmp_path / "replaced"))
-    assert await background.check_in_background(None, target, True) is None
+    assert await background.check_snapshot_in_background(None, target, True) is None
     assert "No such file" in capsys.readouterr().out
 
 
@@ -517,15 +519,15 @@ async def test_a_check_that_is_killed_leaves_no_copy(tmp_path: Path, monkeypatch
     program.chmod(0o755)
     monkeypatch.setattr(sys, "executable", str(program))
     before = sorted(target.parent.iterdir())
-    assert await background.check_in_background(None, target, True) is None
+    assert await background.check_snapshot_in_background(None, target, True) is None
     assert sorted(target.parent.iterdir()) == before
 
 
 @pytest.mark.timeout(600)
 @pytest.mark.extended
 async def test_a_skipped_replay_is_not_reported_as_done(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    cut = DeleteRange(Family.LOG, layout.encode_number(1), layout.encode_number(30))
+    cut = DeleteRange(ColumnFamily.LOG, layout.encode_number(1), layout.encode_number(30))
     base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, cut))
-    assert await background.check_in_background(base, target, True) is None
+    assert await background.check_snapshot_in_background(base, target, True) is None
     said = capsys.readouterr().out
     assert "the log begins at index 30" in said and "no determinism check" in said and "replayed" not in said

@@ -28,7 +28,7 @@ from cluster.network.outbound import (
     extract_host_and_port,
     is_busy_reply,
 )
-from cluster.providers.sinks import IN_FLIGHT
+from cluster.providers.sinks import REQUESTS_IN_FLIGHT_MAX
 from cluster.providers.task_pool import CONCURRENCY_MAX
 from cluster.runtime.clock import ManualClock
 from cluster.telemetry.metrics import OUTSIDE_SYSTEM_NAMES
@@ -334,7 +334,7 @@ async def test_the_end_of_grace_aborts_open_requests_and_prevents_new_ones() -> 
 
 def test_no_request_of_a_provider_waits_for_a_connection() -> None:
     """Even if the receiver of effects, BUBBLE and SLURP are on one host."""
-    assert CONNECTIONS_PER_SYSTEM >= CONCURRENCY_MAX + 2 * IN_FLIGHT
+    assert CONNECTIONS_PER_SYSTEM >= CONCURRENCY_MAX + 2 * REQUESTS_IN_FLIGHT_MAX
 
 
 async def test_no_connection_stays_open_after_a_request() -> None:

@@ -12,7 +12,12 @@ import pytest
 from chaos.workload import steer
 from chaos.workload.solo import TERM, the_chart
 from cluster.node import automatic_proposals
-from cluster.node.automatic_proposals import BATCH_MAX, PACE_SECONDS, SWEEP_SECONDS, AutomaticProposals
+from cluster.node.automatic_proposals import (
+    BATCH_PROPOSALS_MAX,
+    CHANGE_CHECK_PAUSE_SECONDS,
+    SWEEP_INTERVAL_SECONDS,
+    AutomaticProposer,
+)
 from swoosh import proposal
 from swoosh.entry import Item, ProposalItem
 from swoosh.outcome import Accepted, Answer, Code, build_not_admitted
@@ -30,7 +35,7 @@ SOON, LATER = 1.0, 5.0
 class House(Leading):
     """What a leader proposes by itself."""
 
-    step = max(PACE_SECONDS, SWEEP_SECONDS / 4)
+    step = max(CHANGE_CHECK_PAUSE_SECONDS, SWEEP_INTERVAL_SECONDS / 4)
     settling = 8
 
     def __init__(self, *, boots_default: bool = True) -> None:
@@ -41,7 +46,7 @@ class House(Leading):
 
     def lead(self, term: int = TERM) -> None:
         super().lead(term)
-        self.proposer = AutomaticProposals(self.leadership, boots_default=self.boots_default)
+        self.proposer = AutomaticProposer(self.leadership, boots_default=self.boots_default)
         self.leadership.on_applied.append(self.proposer.on_applied)
 
     def running(self) -> AbstractAsyncContextManager[None]:
@@ -93,11 +98,11 @@ async def test_two_stewards_that_see_the_same_state_propose_one_operation() -> N
 
 async def test_many_projects_are_handled_in_batches() -> None:
     house = House()
-    names = [f"p{number:03}" for number in range(3 * BATCH_MAX)]
+    names = [f"p{number:03}" for number in range(3 * BATCH_PROPOSALS_MAX)]
     for name in names:
         house.must("PROJECT_CREATED", {"brief": "a story"}, project=name)
     await house.run(LATER)
-    assert max(map(len, house.answers)) <= BATCH_MAX
+    assert max(map(len, house.answers)) <= BATCH_PROPOSALS_MAX
     assert {house.phase("boot", name) for name in names} == {"LICENSE_CHECK"}
 
 
@@ -265,7 +270,7 @@ async def test_all_projects_are_listed_once_for_each_turn(monkeypatch: pytest.Mo
     house, listed = House(), 0
     for number in range(5):
         house.must("PROJECT_CREATED", {"brief": "b"}, project=f"p{number}")
-    monkeypatch.setattr(automatic_proposals, "SWEEP_PROJECTS", 2)
+    monkeypatch.setattr(automatic_proposals, "PROJECTS_PER_SWEEP", 2)
     every = house.solo.machine.project_ids
 
     def project_ids() -> list[str]:

@@ -10,7 +10,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from chaos.workload.solo import ELECTORS
-from cluster.node.automatic_votes import CHECK_SECONDS, REPEAT_SECONDS, AutomaticVotes, build_council_inputs
+from cluster.node.automatic_votes import CHECK_SECONDS, VOTE_REPEAT_SECONDS, AutomaticCouncilVoter, build_council_inputs
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.providers.provider import NodeSigner
 from cluster.security.node_key import NodeKey
@@ -38,7 +38,7 @@ class Hall(Leading):
         """The answer to each vote, if the leader does not count them."""
         self.electors = [self.elector(name) for name in NODES]
 
-    def elector(self, name: str) -> AutomaticVotes:
+    def elector(self, name: str) -> AutomaticCouncilVoter:
         """A node that starts now."""
         signer = NodeSigner(self.solo.machine, self.clock, NodeKey.from_private_key(self.solo.keys[name]))
 
@@ -47,7 +47,7 @@ class Hall(Leading):
             self.cast.append((self.clock.monotonic(), name, vote))
             return self.polled or self.votes.tally(project, vote)
 
-        made = AutomaticVotes(signer, hand)
+        made = AutomaticCouncilVoter(signer, hand)
         self.leadership.on_applied.append(made.on_applied)
         return made
 
@@ -123,7 +123,7 @@ async def test_nodes_seat_the_council_once_every_planned_role_is_claimed(
     assert {hall.solo.names[vote.elector] for vote in council.certificate.votes} <= set(NODES)
     hall.voters()
     async with hall.gathering():
-        await hall.pass_time(3 * REPEAT_SECONDS)
+        await hall.pass_time(3 * VOTE_REPEAT_SECONDS)
         assert hall.voters() == [], "it is seated"
 
 
@@ -143,10 +143,10 @@ async def test_nodes_do_not_vote_for_an_absent_agent(hall: Hall, role: str) -> N
         assert sorted(hall.voters()) == list(NODES)
         await hall.pass_time(6)
         hall.voters()
-        await hall.pass_time(3 * REPEAT_SECONDS)
+        await hall.pass_time(3 * VOTE_REPEAT_SECONDS)
         assert hall.voters() == [], "the fact about ada has run out"
         register(hall.solo, "ada")
-        await hall.pass_time(REPEAT_SECONDS + 1)
+        await hall.pass_time(VOTE_REPEAT_SECONDS + 1)
         assert set(hall.voters()) == set(NODES)
 
 
@@ -157,7 +157,7 @@ async def test_an_agent_with_its_own_key_counts_as_registered(hall: Hall) -> Non
         await hall.pass_time(2 * CHECK_SECONDS)
         assert sorted(hall.voters()) == list(NODES)
         hall.must("IDENTITY_REVOKED", {"principal": hall.solo.principals["alice"]})
-        await hall.pass_time(3 * REPEAT_SECONDS)
+        await hall.pass_time(3 * VOTE_REPEAT_SECONDS)
         assert hall.voters() == [], "a revoked claim leaves its role open"
 
 
@@ -168,7 +168,7 @@ async def test_nodes_do_not_vote_in_a_council_that_others_form(hall: Hall) -> No
     hall.must("COUNCIL_PROFILES_LOADED", rules)
     claim(hall.solo, "lead", "ada")
     async with hall.voting():
-        await hall.pass_time(2 * REPEAT_SECONDS)
+        await hall.pass_time(2 * VOTE_REPEAT_SECONDS)
     assert hall.voters() == []
 
 
@@ -180,7 +180,7 @@ async def test_only_electors_of_the_current_election_vote(hall: Hall) -> None:
         await hall.pass_time(2 * CHECK_SECONDS)
         assert hall.voters() == ["n1"]
         hall.must("IDENTITY_REVOKED", {"principal": hall.solo.principals["n1"]})
-        await hall.pass_time(2 * REPEAT_SECONDS)
+        await hall.pass_time(2 * VOTE_REPEAT_SECONDS)
         assert hall.voters() == []
 
 
@@ -201,9 +201,9 @@ async def test_a_vote_is_repeated_regularly_and_at_once_after_claims_change(hall
     hall.form("lead", optional=["ux"])
     claim(hall.solo, "lead", "ada")
     async with hall.voting():
-        await hall.pass_time(3 * REPEAT_SECONDS + CHECK_SECONDS)
+        await hall.pass_time(3 * VOTE_REPEAT_SECONDS + CHECK_SECONDS)
         times = [at for at, _, _ in hall.cast]
-        assert times == [0, REPEAT_SECONDS, 2 * REPEAT_SECONDS, 3 * REPEAT_SECONDS]
+        assert times == [0, VOTE_REPEAT_SECONDS, 2 * VOTE_REPEAT_SECONDS, 3 * VOTE_REPEAT_SECONDS]
         assert len({vote for _, _, vote in hall.cast}) == 1
         claim(hall.solo, "ux", "bob")
         await hall.pass_time(CHECK_SECONDS)
@@ -217,12 +217,12 @@ async def test_a_refused_vote_is_logged_but_not_a_missing_leader(hall: Hall) -> 
     with capture_logs() as logged:
         async with hall.voting():
             hall.polled = build_not_admitted(Code.NO_LEADER, "there is no leader")
-            await hall.pass_time(REPEAT_SECONDS)
+            await hall.pass_time(VOTE_REPEAT_SECONDS)
             assert logged == []
             hall.polled = Refused(Code.STALE_STATE, ("this is election 2",))
-            await hall.pass_time(REPEAT_SECONDS)
+            await hall.pass_time(VOTE_REPEAT_SECONDS)
             assert [(each["event"], each["reasons"]) for each in logged] == [
                 ("vote not counted", ("this is election 2",))
             ]
-            await hall.pass_time(REPEAT_SECONDS)
+            await hall.pass_time(VOTE_REPEAT_SECONDS)
     assert hall.voters() == ["n1"] * 4, "it goes on"

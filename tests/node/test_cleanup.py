@@ -51,7 +51,7 @@ def erase(group: Group, project: str = "atlas") -> int:
 def copies(host: NodeHost) -> list[str]:
     """The stores of a node that have the text."""
     snapshots = {f"snapshot {each.last_applied_index}": each.last_applied_index for each in host.shelf.manifests()}
-    stores = {"store": host.kv} | {name: host.shelf.get_copy(index) for name, index in snapshots.items()}
+    stores = {"store": host.kv} | {name: host.shelf.get_store_copy(index) for name, index in snapshots.items()}
     return [name for name, kv in stores.items() if is_in(kv.dump())]
 
 

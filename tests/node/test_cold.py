@@ -13,7 +13,7 @@ from aiohttp.test_utils import make_mocked_request
 from cluster.http.app import build_public_app
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Family, KeyValueBatch, Put
+from cluster.storage.kv import ColumnFamily, KeyValueBatch, Put
 from cluster.telemetry.metrics import Metrics
 from swoosh import wal
 from swoosh.machine import Applied
@@ -114,7 +114,7 @@ def test_changes_stay_invisible_if_the_sync_fails(nodes: int) -> None:
         write = leader.kv.write
 
         def failing(batch: KeyValueBatch, *, sync: bool) -> None:
-            if sync and any(isinstance(op, Put) and op.family is Family.LOG for op in batch.operations):
+            if sync and any(isinstance(op, Put) and op.family is ColumnFamily.LOG for op in batch.operations):
                 exits.exit_fatally(ExitCode.DISK, "store write failed")
             write(batch, sync=sync)
 

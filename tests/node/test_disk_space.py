@@ -4,7 +4,7 @@ import math
 
 import pytest
 
-from cluster.node.disk_space import DiskSpace, Trend
+from cluster.node.disk_space import DiskSpaceForecaster, DiskTrend
 from cluster.runtime.clock import ManualClock
 
 MIB, GIB = 1 << 20, 1 << 30
@@ -14,7 +14,7 @@ HOUR, DAY = 60, 1_440
 def watched(free, minutes, least=0):
     """The forecast for a disk with `free(minute)` free bytes."""
     clock = ManualClock()
-    space = DiskSpace(clock, min_free_bytes=least)
+    space = DiskSpaceForecaster(clock, min_free_bytes=least)
     for minute in range(minutes):
         clock.advance(60)
         space.add_sample(round(free(minute)))
@@ -27,12 +27,12 @@ def per_minute(space):
 
 def test_nothing_is_known_in_the_first_minutes():
     space = watched(lambda minute: 50 * GIB - minute * GIB, 14)
-    assert (space.trend, space.seconds_left) == (Trend.UNKNOWN, None)
+    assert (space.trend, space.seconds_left) == (DiskTrend.UNKNOWN, None)
 
 
 def test_a_disk_is_full_when_the_node_refuses_proposals():
     space = watched(lambda minute: 10 * GIB - minute * MIB, 101, least=256 * MIB)
-    assert space.trend is Trend.GROWING
+    assert space.trend is DiskTrend.GROWING
     assert space.seconds_left == pytest.approx((10 * 1024 - 100 - 256) * 60)
     assert watched(lambda minute: GIB - minute * MIB, 101, least=GIB).seconds_left == 0
 
@@ -55,7 +55,7 @@ def test_the_rate_is_that_of_the_low_points():
 
 @pytest.mark.parametrize("copied_at", [30, 100, 170])
 def test_one_large_file_is_no_trend(copied_at):
-    assert watched(lambda minute: (50 if minute < copied_at else 20) * GIB, 3 * HOUR).trend is Trend.NOT_GROWING
+    assert watched(lambda minute: (50 if minute < copied_at else 20) * GIB, 3 * HOUR).trend is DiskTrend.NOT_GROWING
 
 
 def test_a_flood_shows_within_an_hour():
@@ -72,17 +72,17 @@ def test_the_forecast_begins_anew_on_an_enlarged_disk():
     def free(minute):
         return (10 if minute < 10 * HOUR else 100) * GIB - minute * MIB
 
-    assert watched(free, 10 * HOUR + 5).trend is Trend.UNKNOWN
+    assert watched(free, 10 * HOUR + 5).trend is DiskTrend.UNKNOWN
     assert watched(free, 11 * HOUR).seconds_left == pytest.approx(free(11 * HOUR - 1) / MIB * 60)
 
 
 def test_growth_that_has_ended_is_forgotten():
-    assert watched(lambda minute: 50 * GIB - MIB * min(minute, HOUR), DAY).trend is Trend.NOT_GROWING
+    assert watched(lambda minute: 50 * GIB - MIB * min(minute, HOUR), DAY).trend is DiskTrend.NOT_GROWING
 
 
 def test_time_in_which_the_process_was_frozen_counts():
     clock = ManualClock()
-    space = DiskSpace(clock, min_free_bytes=0)
+    space = DiskSpaceForecaster(clock, min_free_bytes=0)
     for minutes in range(0, 300, 10):
         clock.advance(600)
         space.add_sample(50 * GIB - minutes * MIB)
@@ -98,5 +98,5 @@ def test_a_node_follows_its_free_space(group, leader):
         for host in group.live():
             host.latest.thaw()
         group.run(1.0)
-    assert {host.node.disk_space.trend for host in group.live() if host is not leader} == {Trend.NOT_GROWING}
+    assert {host.node.disk_space.trend for host in group.live() if host is not leader} == {DiskTrend.NOT_GROWING}
     assert per_minute(leader.node.disk_space) == pytest.approx(GIB / 5)

@@ -27,7 +27,7 @@ from cluster.runtime.randomness import SeededEntropy
 from swoosh.entry import Item, ProposalItem
 from swoosh.outcome import Accepted, Code, FactAccepted, Refused
 from swoosh.proposal import encode_for_log
-from swoosh.regions.council import build_poll
+from swoosh.regions.council import build_council_poll
 from swoosh.state import ProjectRegions, as_project
 from tests.helpers.group import Group, NodeHost, accepted
 from tests.helpers.secrets import nothing_redacted
@@ -176,7 +176,7 @@ def test_a_council_forms_if_the_leader_dies_at_any_point_after_the_last_claim(st
 
 
 def test_councils_that_never_form_take_turns_and_delay_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watchlist, "IDLE_PER_PASS", 1)
+    monkeypatch.setattr(watchlist, "IDLE_PROJECTS_PER_PASS", 1)
     forsaken, seconds = [f"forsaken-{number}" for number in range(12)], 4.0
     inputs = {"brief": "a story", "planned_roles": list(ROLES), "formation": {"until_ms": 1}}
     with town(1) as (group, _):
@@ -184,13 +184,13 @@ def test_councils_that_never_form_take_turns_and_delay_no_other(monkeypatch: pyt
             document = group._now(group.people.document("PROJECT_CREATED", inputs, project=name))
             accepted(group.propose(group.leading().name, group.people.item(document)))
         group.loop.run_until_complete(asyncio.sleep(seconds))
-        by_leader, by_all = Mock(wraps=build_poll), Mock(wraps=build_poll)
-        monkeypatch.setattr(agents, "build_poll", by_leader)
-        monkeypatch.setattr(automatic_votes, "build_poll", by_all)
+        by_leader, by_all = Mock(wraps=build_council_poll), Mock(wraps=build_council_poll)
+        monkeypatch.setattr(agents, "build_council_poll", by_leader)
+        monkeypatch.setattr(automatic_votes, "build_council_poll", by_all)
         group.loop.run_until_complete(asyncio.sleep(seconds))
         for looks, nodes in ((by_leader, 1), (by_all, 3)):
             assert {call.args[0] for call in looks.call_args_list} == set(forsaken)
             assert looks.call_count <= nodes * (seconds / agents.POLL_SECONDS + 1)
-        monkeypatch.setattr(watchlist, "IDLE_PER_PASS", 0)  # so only its own changes can wake a council
+        monkeypatch.setattr(watchlist, "IDLE_PROJECTS_PER_PASS", 0)  # so only its own changes can wake a council
         create(group)
         seated(group)

@@ -14,18 +14,18 @@ from cluster.network.outbound import UnreachableError
 from cluster.node.forwarder import (
     BUSY_ITEMS_MAX,
     BUSY_MESSAGES,
-    DEPOSED_SECONDS,
-    IN_TURN,
+    EXPECTED_SECONDS_PER_CALL,
+    FORMER_LEADER_WAIT_SECONDS,
     LATE_ANSWER_SECONDS,
     MESSAGE_BYTES_MAX,
     MESSAGE_ITEMS_MAX,
-    MESSAGES_IN_FLIGHT,
-    SECONDS_EACH,
-    SUBMIT,
-    VOTES,
+    MESSAGES_IN_FLIGHT_MAX,
+    SUBMIT_CALL,
+    SUBMIT_IN_TURN_CALL,
+    TALLY_VOTES_CALL,
     Forwarder,
 )
-from cluster.proposals.ranks import caller_of
+from cluster.proposals.ranks import extract_item_signer
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.providers.hmmm_votes import Tally
 from cluster.runtime.clock import ManualClock, SystemClock
@@ -63,7 +63,11 @@ class Line:
         self._came = asyncio.Event()
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None) -> tuple[int, bytes]:
-        assert peer == "n2" and path in (SUBMIT.path, IN_TURN.path, VOTES.path) and body is not None
+        assert (
+            peer == "n2"
+            and path in (SUBMIT_CALL.path, SUBMIT_IN_TURN_CALL.path, TALLY_VOTES_CALL.path)
+            and body is not None
+        )
         post = Post(body)
         self.posts.append(post)
         self._came.set()
@@ -142,9 +146,9 @@ def forwarder(line: Line, clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -
     callers = itertools.count()
 
     def whose(each: Item) -> str:
-        return caller_of(each) or f"caller {next(callers)}"
+        return extract_item_signer(each) or f"caller {next(callers)}"
 
-    monkeypatch.setattr("cluster.node.forwarder.caller_of", whose)
+    monkeypatch.setattr("cluster.node.forwarder.extract_item_signer", whose)
     return Forwarder(line, clock)
 
 
@@ -190,16 +194,16 @@ async def test_items_wait_for_the_next_message_while_all_lanes_are_busy(
     line: Line, forwarder: Forwarder, clock: ManualClock
 ) -> None:
     early = []
-    for number in range(MESSAGES_IN_FLIGHT):
+    for number in range(MESSAGES_IN_FLIGHT_MAX):
         early.append(submit(forwarder, item(f"e{number}")))
         await wake(clock)
     late = [submit(forwarder, item(f"l{number}")) for number in range(5)]
     await wake(clock)
-    assert len(line.posts) == MESSAGES_IN_FLIGHT
+    assert len(line.posts) == MESSAGES_IN_FLIGHT_MAX
     await line.posts[0].take()
     line.posts[0].answer()
     await settle()
-    post = await line.came(MESSAGES_IN_FLIGHT + 1)
+    post = await line.came(MESSAGES_IN_FLIGHT_MAX + 1)
     assert await post.take() == [[f"l{number}".encode()] for number in range(5)]
     post.answer()
     await asyncio.gather(early[0], *late)
@@ -228,7 +232,7 @@ async def test_a_message_is_bounded(line: Line, forwarder: Forwarder, clock: Man
 
 
 async def test_more_calls_than_the_leader_answers_in_time_are_refused_at_once(forwarder: Forwarder) -> None:
-    allowed = int(WAIT_SECONDS_MAX / SECONDS_EACH)
+    allowed = int(WAIT_SECONDS_MAX / EXPECTED_SECONDS_PER_CALL)
     held = [submit(forwarder, by("flood", number)) for number in range(allowed + 1)]
     await settle()
     assert verdicts(await submit(forwarder, by("flood", 0))) == [(Code.OVERLOADED, False)]
@@ -292,12 +296,12 @@ async def test_callers_with_one_call_each_leave_messages_for_one_with_many(
     line: Line, forwarder: Forwarder, clock: ManualClock
 ) -> None:
     calls = [submit(forwarder, by("many", 0))]
-    for number in range(MESSAGES_IN_FLIGHT + 1):
+    for number in range(MESSAGES_IN_FLIGHT_MAX + 1):
         calls.append(submit(forwarder, item(f"single {number}")))
         await wake(clock)
     calls.append(submit(forwarder, by("many", 1)))
     await wake(clock)
-    [post] = line.posts[MESSAGES_IN_FLIGHT:]
+    [post] = line.posts[MESSAGES_IN_FLIGHT_MAX:]
     assert await post.take() == [[by("many", 1).sent]]
     forwarder.stop()
     await asyncio.gather(*calls)
@@ -398,18 +402,18 @@ async def test_callers_leave_a_member_that_hangs_soon_after_another_leads(
     line: Line, forwarder: Forwarder, clock: ManualClock
 ) -> None:
     calls = []
-    for count in range(1, MESSAGES_IN_FLIGHT + 1):
+    for count in range(1, MESSAGES_IN_FLIGHT_MAX + 1):
         calls.append(submit(forwarder, item(f"in flight {count}")))
         await line.taken(count)
     calls.append(submit(forwarder, item("queued")))
     forwarder.on_leader("n2")
     forwarder.on_leader("n3")
-    clock.advance(DEPOSED_SECONDS / 2)
+    clock.advance(FORMER_LEADER_WAIT_SECONDS / 2)
     await settle()
     assert not any(call.done() for call in calls)
-    clock.advance(DEPOSED_SECONDS)
+    clock.advance(FORMER_LEADER_WAIT_SECONDS)
     answers = [verdict for call in calls for verdict in verdicts(await call)]
-    assert answers == [(Code.OUTCOME_UNKNOWN, True)] * MESSAGES_IN_FLIGHT + [(Code.NO_LEADER, False)]
+    assert answers == [(Code.OUTCOME_UNKNOWN, True)] * MESSAGES_IN_FLIGHT_MAX + [(Code.NO_LEADER, False)]
 
 
 async def test_a_message_that_is_given_up_before_it_begins_is_not_admitted(

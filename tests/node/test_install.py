@@ -10,21 +10,21 @@ from cluster.node.parts import NodeIntervals
 from cluster.raft.install import SnapshotInstaller
 from cluster.raft.retention import LogLimits
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValueBatch
+from cluster.storage.kv import ColumnFamily, KeyValueBatch
 from cluster.storage.store import Divergence
 from tests.helpers.group import Group, Neighbours, NodeHost, NodeProcess, accepted
 
 KEPT = 4
 PACE = NodeIntervals(snapshot_entries=10, snapshot_seconds=0.5, snapshots_apart_seconds=0.1)
 SHARED = (
-    Family.PROJECT,
-    Family.HEAD,
-    Family.LEDGER,
-    Family.WAL,
-    Family.DECISION,
-    Family.SUBMISSION,
-    Family.OUTBOX,
-    Family.REGISTRY,
+    ColumnFamily.PROJECT,
+    ColumnFamily.HEAD,
+    ColumnFamily.LEDGER,
+    ColumnFamily.WAL,
+    ColumnFamily.DECISION,
+    ColumnFamily.SUBMISSION,
+    ColumnFamily.OUTBOX,
+    ColumnFamily.REGISTRY,
 )
 
 
@@ -62,7 +62,7 @@ def leading(group: Group) -> NodeHost:
     return leader
 
 
-def rows(host: NodeHost) -> dict[Family, list[tuple[bytes, bytes]]]:
+def rows(host: NodeHost) -> dict[ColumnFamily, list[tuple[bytes, bytes]]]:
     return {family: list(host.kv.iterate(family)) for family in SHARED}
 
 
@@ -87,7 +87,7 @@ def test_every_log_is_cut_after_a_snapshot_and_keeps_entries_for_slower_peers() 
             assert host.raft.first_index < newest.last_applied_index
             assert host.raft.first_index <= host.raft.applied_index - 1
             assert host.raft.last_index - host.raft.first_index + 1 >= KEPT
-            assert len(list(host.kv.iterate(Family.LOG))) == len(host.journal)
+            assert len(list(host.kv.iterate(ColumnFamily.LOG))) == len(host.journal)
 
 
 @pytest.mark.extended
@@ -122,7 +122,7 @@ def test_stamps_keep_increasing_after_all_stamped_entries_were_cut() -> None:
         for host in group.live():
             host.set_wall_offset(-3_600_000_000)
         group.run(1.0)
-        stamps = [host.raft._stamps._newest_stamp() for host in group.live()]
+        stamps = [host.raft._stamps._read_newest_stamp_us() for host in group.live()]
         assert stamps == [host.node.machine.position.stamp_us for host in group.live()]
         assert min(stamps) > 0
 
@@ -137,11 +137,11 @@ def test_a_follower_behind_the_cut_installs_the_snapshot_of_another_follower() -
         leader = group.leading()
         (donor,) = (host for host in group.live() if host is not leader)
         follower.start()
-        group.run_until(lambda: donor.node.donor.loan is not None)
-        assert leader.node.donor.loan is None
+        group.run_until(lambda: donor.node.donor.active_loan is not None)
+        assert leader.node.donor.active_loan is None
         back(group, follower)
         assert follower.starts == starts + 2, "one process to fetch, one to go on"
-        assert (follower.journal.incarnation, follower.place.current_offer()) == (incarnation, None)
+        assert (follower.journal.incarnation, follower.place.read_current_offer()) == (incarnation, None)
         assert follower.raft.first_index > 1 and follower.raft.term >= promised
         write(group, 5)
         back(group, follower)
@@ -176,7 +176,7 @@ def test_a_start_after_a_crash_at_any_write_of_an_install_repairs_it(
     with cutting(14) as group:
         follower = left_behind(group)
         follower.start()
-        group.run_until(lambda: follower.place.ready_manifest() is not None, 30.0)
+        group.run_until(lambda: follower.place.read_ready_manifest() is not None, 30.0)
         group.run_until(lambda: not follower.alive)
 
         def dying() -> NodeProcess:
@@ -234,12 +234,12 @@ def test_a_damaged_snapshot_is_not_installed_but_that_of_another_member() -> Non
         follower = left_behind(group)
         (donor,) = (host for host in group.live() if host is not group.leading())
         index = donor.shelf.manifests()[-1].last_applied_index
-        taken = donor.shelf.get_copy(index)
-        key, value = next(iter(taken.iterate(Family.HEAD)))
-        taken._live.values[Family.HEAD][key] = value[:-2] + bytes([value[-2] ^ 1]) + value[-1:]
+        taken = donor.shelf.get_store_copy(index)
+        key, value = next(iter(taken.iterate(ColumnFamily.HEAD)))
+        taken._live.values[ColumnFamily.HEAD][key] = value[:-2] + bytes([value[-2] ^ 1]) + value[-1:]
         follower.start()
-        group.run_until(lambda: donor.node.donor.loan is not None)
-        group.run_until(lambda: follower.place.ready_manifest() is not None, 60.0)
+        group.run_until(lambda: donor.node.donor.active_loan is not None)
+        group.run_until(lambda: follower.place.read_ready_manifest() is not None, 60.0)
         assert donor.shelf.manifests()[-1].last_applied_index == index, "it still offers the damaged one"
         back(group, follower)
 
@@ -269,19 +269,19 @@ def test_a_node_with_a_wrong_state_gets_a_new_one_and_keeps_its_log_and_vote(
         log, promised = wrong.log(), (wrong.raft.term, wrong.journal.incarnation)
         wrong.node.store.mark_diverged(Divergence(3, "sha256-ours", "sha256-theirs"))
         batch = KeyValueBatch()
-        row = next(iter(wrong.kv.iterate(Family.HEAD)))
-        batch.put(Family.HEAD, row[0], b"wrong")
+        row = next(iter(wrong.kv.iterate(ColumnFamily.HEAD)))
+        batch.put(ColumnFamily.HEAD, row[0], b"wrong")
         wrong.kv.write(batch, sync=True)
         wrong.kill()
         with monkeypatch.context() as patched:
             patched.setattr(wrong, "new_process", lambda: Recovering(wrong))
             patched.setattr(group.network, "is_up", lambda a, b: True)
             wrong.start()
-            group.run_until(lambda: wrong.place.ready_manifest() is not None)
+            group.run_until(lambda: wrong.place.read_ready_manifest() is not None)
             wrong.kill()
         wrong.start()
         assert wrong.log() == log[-len(wrong.log()) :]
         assert wrong.log()[-1] == log[-1]
         assert (wrong.journal.getCurrentTerm(), wrong.journal.incarnation) == promised
-        assert wrong.kv.get(Family.META, layout.DIVERGED) is None
+        assert wrong.kv.get(ColumnFamily.META, layout.DIVERGENCE_KEY) is None
         back(group, wrong)

@@ -11,10 +11,10 @@ from cluster import config
 from cluster.config import Misconfigured, NodeConfig
 from cluster.network.outbound import OutboundBlocked, OutboundRules
 from cluster.node import integrations_setup
-from cluster.providers.kaching import ClaimNames, Kaching, KachingSettings, RequestFields
-from cluster.providers.license import LicenseFile
-from cluster.providers.mcp import ToolProbe
-from cluster.providers.policy import PolicyInForce
+from cluster.providers.kaching import ClaimNames, KachingProvider, KachingSettings, RequestFields
+from cluster.providers.license import LicenseFileProvider
+from cluster.providers.mcp import ToolServerMonitor
+from cluster.providers.policy import PolicyFactProvider
 from cluster.providers.provider import Provider
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
@@ -59,7 +59,7 @@ def faults(file: Path, text: str) -> str:
 
 def test_without_an_authority_the_license_comes_from_the_file(file: Path) -> None:
     rules, (provider, policy, _) = made(config.load_config(file, {}))
-    assert isinstance(provider, LicenseFile) and isinstance(policy, PolicyInForce)
+    assert isinstance(provider, LicenseFileProvider) and isinstance(policy, PolicyFactProvider)
     with pytest.raises(OutboundBlocked):
         rules.permit("kaching", "https://kaching.example/")
 
@@ -67,7 +67,7 @@ def test_without_an_authority_the_license_comes_from_the_file(file: Path) -> Non
 def test_an_authority_replaces_the_file_and_is_reachable_without_a_license(file: Path) -> None:
     found = config.load_config(add(file, KACHING), {})
     rules, (provider, *_) = made(found)
-    assert isinstance(provider, Kaching)
+    assert isinstance(provider, KachingProvider)
     rules.permit("kaching", found.file.kaching.url)
     with pytest.raises(OutboundBlocked, match=r"kaching\.example:80 is not an address"):
         rules.permit("kaching", "http://kaching.example/")
@@ -76,7 +76,7 @@ def test_an_authority_replaces_the_file_and_is_reachable_without_a_license(file:
 def test_the_first_checks_of_tool_servers_are_spread_in_time(file: Path) -> None:
     servers = "".join(f'[mcp.servers.{name}]\nurl = "https://{name}.example/mcp"\n' for name in ("a", "b", "c"))
     _, providers = made(config.load_config(add(file, servers), {}))
-    delays = [each._delay for each in providers if isinstance(each, ToolProbe)]
+    delays = [each._delay for each in providers if isinstance(each, ToolServerMonitor)]
     assert delays == [0, 5 / 3, 10 / 3]
 
 

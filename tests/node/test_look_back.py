@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.integrity.earlier_state import StateNotKept
-from cluster.node.look_back import LATEST, PastState, PastStateReader
+from cluster.node.look_back import LATEST_LOG_POSITION, PastState, PastStateReader
 from cluster.runtime.clock import SystemClock
 from cluster.storage.history import History, LogMark
 from tests.helpers.stored_solo import StoredSolo
@@ -30,8 +30,10 @@ class Looking(StoredSolo):
         return ask(question, self.fed, self.store.ledger)
 
     async def see(self, index, since=None):
-        start = None if since is None else LogMark(since, LATEST)
-        return await self.look_back.read_past_state("atlas", LogMark(index, LATEST), 1e12, since=start, steps_max=100)
+        start = None if since is None else LogMark(since, LATEST_LOG_POSITION)
+        return await self.look_back.read_past_state(
+            "atlas", LogMark(index, LATEST_LOG_POSITION), 1e12, since=start, steps_max=100
+        )
 
 
 @pytest.fixture
@@ -45,7 +47,7 @@ async def test_the_oldest_state_is_the_one_after_the_last_removed_record(solo):
     paused = solo.must("CONTROL_PAUSED", {"reason": "audit"})
     assert isinstance(await solo.see(created.index), PastState)
     newest = solo.remove(2).index
-    assert solo.look_back.oldest_index("atlas") == paused.index
+    assert solo.look_back.find_oldest_state_index("atlas") == paused.index
     assert (await solo.see(paused.index)).project.state_hash == paused.state_post_hash
     assert [step.seq for step in (await solo.see(newest, since=paused.index)).steps] == [3]
     gone = StateNotKept("records 1 to 2 of atlas were removed")
@@ -58,5 +60,5 @@ async def test_nothing_from_before_an_erasure_is_shown_while_the_history_still_h
     erased = solo.must("PROJECT_ERASED")
     gone = StateNotKept(f"entry {erased.index} has erased a project, and with it all earlier states")
     assert await solo.see(closed.index) == await solo.see(erased.index, since=closed.index) == gone
-    assert solo.look_back.oldest_index("atlas") == erased.index
+    assert solo.look_back.find_oldest_state_index("atlas") == erased.index
     assert (await solo.see(erased.index)).project.state_hash == erased.state_post_hash

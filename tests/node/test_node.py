@@ -13,7 +13,7 @@ from cluster.node.reader import INDEX_WAITERS_MAX, READS_WAITING_MAX
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.runtime.eager import run_eagerly
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Family, KeyValueBatch
+from cluster.storage.kv import ColumnFamily, KeyValueBatch
 from swoosh.hashing import digest
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, build_not_admitted, build_unknown_outcome
 from swoosh.state import as_project
@@ -237,12 +237,12 @@ def test_entries_behind_an_activation_in_flight_are_judged_by_the_new_chart(grou
 @pytest.mark.parametrize(
     ("family", "start", "end"),
     [
-        (Family.PROJECT, b"atlas\0", b"atlas\1"),
-        (Family.HEAD, b"atlas", b"atlas\0"),
-        (Family.WAL, b"atlas\0", b"atlas\1"),
+        (ColumnFamily.PROJECT, b"atlas\0", b"atlas\1"),
+        (ColumnFamily.HEAD, b"atlas", b"atlas\0"),
+        (ColumnFamily.WAL, b"atlas\0", b"atlas\1"),
     ],
 )
-def test_any_read_of_a_damaged_row_stops_the_node(family: Family, start: bytes, end: bytes) -> None:
+def test_any_read_of_a_damaged_row_stops_the_node(family: ColumnFamily, start: bytes, end: bytes) -> None:
     """The automatic proposals, the machine at its start, or the count of projects per signer."""
     with Group(13, nodes=1) as group:
         leader = group.leading()
@@ -316,15 +316,15 @@ def test_a_paused_node_does_not_take_old_messages_for_new_ones(
 ) -> None:
     """They waited in its sockets while it was paused. Only a new question to the leader shows that it is up to date."""
     group.run(2.0)
-    assert follower.node.health.staleness_s() < 1.0
+    assert follower.node.health.compute_staleness_seconds() < 1.0
     follower.latest.freeze()
     group.run(1.0)
     accepted(group.propose(leader.name, group.create("atlas")))
     group.run(3.0)
     follower.clock.slept = slept
     follower.latest.thaw()
-    assert follower.node.health.staleness_s() >= 4.0
-    group.run_until(lambda: follower.node.health.staleness_s() < 1.0)
+    assert follower.node.health.compute_staleness_seconds() >= 4.0
+    group.run_until(lambda: follower.node.health.compute_staleness_seconds() < 1.0)
     assert follower.node.machine.project("atlas") is not None
 
 

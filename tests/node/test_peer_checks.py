@@ -8,8 +8,8 @@ from msgspec import structs
 from cluster.http import health
 from cluster.network.outbound import UnreachableError
 from cluster.node import unfit_leader
-from cluster.node.forwarder import SUBMIT
-from cluster.node.peer_checks import CHECK
+from cluster.node.forwarder import SUBMIT_CALL
+from cluster.node.peer_checks import PEER_CHECK_CALL
 from cluster.security.secret_files import SecretString
 from tests.helpers.group import Group, Neighbours, accepted
 
@@ -36,7 +36,7 @@ async def silent(clock, path):
 
 
 async def without_checks(clock, path):
-    return (404, b"Not Found") if path == CHECK.path else None
+    return (404, b"Not Found") if path == PEER_CHECK_CALL.path else None
 
 
 def ready(group):
@@ -123,7 +123,7 @@ def test_a_member_of_an_older_release_counts_as_reachable(ways):
 
 def test_a_leader_that_is_too_busy_for_checks_counts_as_reachable_while_it_answers_proposals(ways):
     async def busy(clock, path):
-        await clock.sleep(1 if path == SUBMIT.path else 3_600)
+        await clock.sleep(1 if path == SUBMIT_CALL.path else 3_600)
 
     with Group(7) as group:
         leader = group.leading()

@@ -8,15 +8,15 @@ import pytest
 
 from chaos.simulation.process import ProcessEnded
 from cluster.integrity.archive_check import ArchiveCheck
-from cluster.integrity.stored import open_for_check
+from cluster.integrity.stored import open_store_for_check
 from cluster.integrity.verify import verify_store
 from cluster.providers import remover
 from cluster.providers.archive import Archiver
 from cluster.providers.bubble import DecisionRecordSource
 from cluster.providers.outbox import DeliveryResult, Outbox
-from cluster.providers.remover import Remover
+from cluster.providers.remover import ExpiredDataRemover
 from cluster.runtime import exits
-from cluster.storage.archive import MemoryFolder
+from cluster.storage.archive import MemoryArchiveFolder
 from cluster.storage.store import Store
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
@@ -43,14 +43,18 @@ class Site:
     """Three nodes with one archive and one sink."""
 
     def __init__(self):
-        self.folder, self.sink = MemoryFolder(), Sink()
+        self.folder, self.sink = MemoryArchiveFolder(), Sink()
         self.has_archive, self.missing_sinks = True, []
         self.group = Group(1, providers=self.providers)
 
     def providers(self, host, rules, store):
         archiver = Archiver("/archive", self.folder, host.cluster_id) if self.has_archive else None
         outbox = Outbox(DecisionRecordSource(store, lambda texts: (texts, ())), self.sink, store)
-        return [*filter(None, [archiver]), outbox, Remover(store, archiver, [outbox], lambda: self.missing_sinks)]
+        return [
+            *filter(None, [archiver]),
+            outbox,
+            ExpiredDataRemover(store, archiver, [outbox], lambda: self.missing_sinks),
+        ]
 
     @property
     def leader(self):
@@ -78,10 +82,10 @@ class Site:
         self.group.converge()
         for host in self.group.live():
             assert verify_store(host.kv, self.group.people.chart).findings == ()
-            check = ArchiveCheck(open_for_check(host.kv, self.group.people.chart), self.folder)
+            check = ArchiveCheck(open_store_for_check(host.kv, self.group.people.chart), self.folder)
             check.run()
             assert (check.findings, check.unchecked) == ([], [])
-            assert check.records == host.node.store.removed_records(DEFAULT_PROJECT).seq
+            assert check.records == host.node.store.read_removed_records(DEFAULT_PROJECT).seq
 
     def has_only_removals(self):
         return all(b'"RECORDS_REMOVED"' in each for each in self.group.records(self.group.leader().name))
@@ -89,9 +93,9 @@ class Site:
 
 @pytest.fixture
 def site(monkeypatch):
-    monkeypatch.setattr(remover, "STEP_RECORDS", 4)
+    monkeypatch.setattr(remover, "RECORDS_PER_REMOVAL_MAX", 4)
     monkeypatch.setattr(remover, "FILE_RECORDS", 6)
-    monkeypatch.setattr(remover, "RETRY_MS", 500)
+    monkeypatch.setattr(remover, "BLOCKED_REMOVAL_RETRY_MS", 500)
     made = Site()
     with made.group:
         yield made
@@ -120,7 +124,7 @@ def test_the_period_of_the_cluster_applies_to_projects_from_before_and_after_it(
     for step in steps if is_period_first else reversed(steps):
         step()
         site.group.run(PERIOD / 2)
-    site.group.run_until(lambda: site.leader.node.store.removed_records("atlas"), 2 * PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.read_removed_records("atlas"), 2 * PERIOD)
 
 
 def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
@@ -128,7 +132,7 @@ def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
     inputs = {"period_ms": int(PERIOD * 1000), "allow_short": True}
     name = site.leader.name
     accepted(site.group.propose(name, site.group.command(name, "RETENTION_SET", inputs, DEFAULT_PROJECT)))
-    site.group.run_until(lambda: site.leader.node.store.removed_records(DEFAULT_PROJECT), 2 * PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.read_removed_records(DEFAULT_PROJECT), 2 * PERIOD)
 
 
 def test_records_stay_for_the_period_and_then_the_project_comes_to_rest(site):
@@ -210,9 +214,9 @@ def test_a_leader_without_an_archive_removes_nothing_that_must_be_archived(site)
     site.set_period()
     site.group.run(2 * PERIOD)
     assert "this node has no archive" in site.trouble()
-    assert site.leader.node.store.removed_records(DEFAULT_PROJECT) is None
+    assert site.leader.node.store.read_removed_records(DEFAULT_PROJECT) is None
     site.set_period(archive=False)
-    site.group.run_until(lambda: site.leader.node.store.removed_records(DEFAULT_PROJECT), PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.read_removed_records(DEFAULT_PROJECT), PERIOD)
 
 
 def test_nodes_whose_disks_are_full_still_take_the_steps_that_make_room(site):
@@ -225,4 +229,4 @@ def test_nodes_whose_disks_are_full_still_take_the_steps_that_make_room(site):
     assert site.group.propose(name, site.group.load(name)).code is Code.DISK_LOW
     inputs = {"period_ms": 1_000, "allow_short": True}
     accepted(site.group.propose(name, site.group.command(name, "CLUSTER_RETENTION_SET", inputs)))
-    site.group.run_until(lambda: leader.node.store.removed_records(DEFAULT_PROJECT), 4 * PERIOD)
+    site.group.run_until(lambda: leader.node.store.read_removed_records(DEFAULT_PROJECT), 4 * PERIOD)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from cluster.providers.remover import Remover
+from cluster.providers.remover import ExpiredDataRemover
 from swoosh import log_time
-from swoosh.observed_time import ACCEPTED
+from swoosh.observed_time import GAPS_ACCEPTED_TRANSITION
 from swoosh.outcome import Refused
 from swoosh.proposal import DEFAULT_PROJECT
 from tests.helpers.group import Group, accepted
@@ -26,11 +26,11 @@ class Site:
 
     @property
     def has_removed(self):
-        return any(host.node.store.removed_records(DEFAULT_PROJECT) for host in self.group.live())
+        return any(host.node.store.read_removed_records(DEFAULT_PROJECT) for host in self.group.live())
 
     @property
     def problem(self):
-        return next(each.problem for each in self.node.providers if isinstance(each, Remover))
+        return next(each.problem for each in self.node.providers if isinstance(each, ExpiredDataRemover))
 
     def command(self, transition, inputs):
         name = self.group.leading().name
@@ -54,7 +54,7 @@ class Site:
 
 
 def make_group(nodes):
-    return Group(1, nodes=nodes, providers=lambda host, rules, store: [Remover(store, None, [], list)])
+    return Group(1, nodes=nodes, providers=lambda host, rules, store: [ExpiredDataRemover(store, None, [], list)])
 
 
 @pytest.fixture(params=[1, 3])
@@ -76,10 +76,10 @@ def test_a_gap_survives_restarts_and_counts_once_an_admin_accepts_it(site):
     site.group.run(3.0)
     assert not site.has_removed and "`swoosh retention accept`" in site.problem
     gaps = site.node.time_observer.build_status()
-    other = site.command(ACCEPTED, {"gaps": [{**gaps[0], "end_ms": gaps[0]["end_ms"] + 1}]})
+    other = site.command(GAPS_ACCEPTED_TRANSITION, {"gaps": [{**gaps[0], "end_ms": gaps[0]["end_ms"] + 1}]})
     assert isinstance(other, Refused) and "no such gap" in other.reasons[0]
     assert not site.has_removed
-    accepted(site.command(ACCEPTED, {"gaps": gaps}))
+    accepted(site.command(GAPS_ACCEPTED_TRANSITION, {"gaps": gaps}))
     site.group.run_until(lambda: site.has_removed, 1.5)
     assert site.problem is None and not site.node.time_observer.build_status()
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cluster.node import unfit_leader
-from cluster.node.unfit_leader import UNLICENSED_SECONDS, LeaderFitness
+from cluster.node.unfit_leader import UNLICENSED_SECONDS, LeaderFitnessMonitor
 from cluster.providers.provider import Leadership
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code, Refused
@@ -86,7 +86,7 @@ def test_a_leader_is_patient_only_while_an_outage_lasts() -> None:
     gate: Any = SimpleNamespace(is_active=lambda: licensed)
     disk: Any = SimpleNamespace(is_low=False, is_stalled=False)
     provider: Any = SimpleNamespace(name="license", problem="the authority does not answer")
-    unfit = LeaderFitness("n1", disk, gate, lambda: [provider], ALL_REACHED, clock)
+    unfit = LeaderFitnessMonitor("n1", disk, gate, lambda: [provider], ALL_REACHED, clock)
 
     def led_for() -> float:
         began = clock.monotonic()
@@ -106,10 +106,10 @@ def test_the_next_member_is_asked_if_one_cannot_take_over() -> None:
     clock = ManualClock()
     disk: Any = SimpleNamespace(is_low=True, is_stalled=False)
     gate: Any = SimpleNamespace(is_active=lambda: True)
-    unfit = LeaderFitness("n1", disk, gate, list, ALL_REACHED, clock)
+    unfit = LeaderFitnessMonitor("n1", disk, gate, list, ALL_REACHED, clock)
     unfit.on_elected()
     asked = []
     for _ in range(3):
         asked.append(unfit.choose_successor(True, lambda: ["n2", "n3"]))
-        clock.advance(unfit_leader.FULL_SECONDS)
+        clock.advance(unfit_leader.FULL_DISK_RETRY_SECONDS)
     assert asked == ["n2", "n3", "n2"]

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from chaos.workload.solo import Solo, the_chart
 from cluster.config import packaged_chart
-from cluster.proposals.admission import Admission
+from cluster.proposals.admission import AdmissionChecker
 from swoosh import canonical, limits, signing
 from swoosh.chart import Chart
 from swoosh.entry import FactItem, ProposalItem, SignedBatchItem, measure_item_bytes
@@ -26,7 +26,7 @@ class Gate:
 
     def __init__(self, *, insecure: bool = False, chart: Chart | None = None) -> None:
         self.solo = Solo(chart or the_chart(), insecure=insecure)
-        self.admission = Admission(self.solo.machine, insecure=insecure)
+        self.admission = AdmissionChecker(self.solo.machine, insecure=insecure)
 
     def signed(self, transition: str = "CONTROL_PAUSED", by: str | None = None, **how: Any) -> dict[str, Any]:
         document = self.solo.document(transition, {"reason": "a story"}, **how)
@@ -67,7 +67,7 @@ def test_a_signed_proposal_by_an_authorised_signer_passes_unchanged(gate: Gate) 
 def test_a_caller_that_signs_for_the_cluster_before_a_restore_is_told(gate: Gate) -> None:
     machine = gate.solo.machine
     restored = Machine(machine.build, "swoosh-new", gate.solo.source)
-    gate.admission = Admission(restored, insecure=False, earlier=("swoosh-first", machine.cluster_id))
+    gate.admission = AdmissionChecker(restored, insecure=False, earlier=("swoosh-first", machine.cluster_id))
     documents = [gate.solo.document("CONTROL_PAUSED", {"reason": "a story"}, signer="op")]
     for refused in (gate.admission.check_proposal(gate.signed()), gate.batch(documents, "op"), gate.fact("probe")):
         assert code_of(refused) is Code.BAD_SIGNATURE
@@ -225,18 +225,21 @@ def test_the_leader_checks_signatures_on_keys_councils_and_policy_itself(gate: G
     forged = ProposalItem(canonical.encode({**gate.signed("POLICY_QUARANTINE_RELEASED"), "signature": "AAAA"}))
     plain = ProposalItem(canonical.encode({**gate.signed(), "signature": "AAAA"}))
     assert isinstance(sound, ProposalItem)
-    assert gate.admission.recheck(sound) is None
-    assert gate.admission.recheck(plain) is None, "verified once, where it was taken"
-    assert gate.admission.recheck(forged) is not None
-    assert gate.admission.recheck(SignedBatchItem(gate.solo.principals["op"], "AAAA", (forged,))) is not None
+    assert gate.admission.recheck_forwarded_item(sound) is None
+    assert gate.admission.recheck_forwarded_item(plain) is None, "verified once, where it was taken"
+    assert gate.admission.recheck_forwarded_item(forged) is not None
+    assert (
+        gate.admission.recheck_forwarded_item(SignedBatchItem(gate.solo.principals["op"], "AAAA", (forged,)))
+        is not None
+    )
 
 
 def test_the_leader_does_not_accept_forged_votes(gate: Gate) -> None:
     signed = gate.signed("COUNCIL_REELECTION_CALLED")
     taken = gate.admission.check_proposal(signed)
     assert isinstance(taken, ProposalItem)
-    assert gate.admission.recheck(taken) is None
-    assert gate.admission.recheck(taken._replace(voters=(gate.solo.principals["ed"],))) is not None
+    assert gate.admission.recheck_forwarded_item(taken) is None
+    assert gate.admission.recheck_forwarded_item(taken._replace(voters=(gate.solo.principals["ed"],))) is not None
 
 
 @pytest.mark.parametrize(

@@ -85,7 +85,7 @@ def test_what_a_hello_says_about_a_build() -> None:
         assert supports_chart(said, the_chart().hash)
         assert supports_chart(said, next_chart().hash) is has_next
     many = next_chart()._replace(others=(the_chart(),) * 100)
-    assert len(encode_supported_charts(many)) <= wire.NAME_MAX
+    assert len(encode_supported_charts(many)) <= wire.NAME_CHARS_MAX
 
 
 def test_a_build_without_the_chart_only_stores_entries_and_votes_until_it_is_replaced() -> None:

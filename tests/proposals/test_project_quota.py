@@ -89,4 +89,4 @@ def test_the_quota_applies_to_the_principal_a_node_signs_for() -> None:
     creators.on_applied(solo.apply(wanted("first")))
     trial = StateOverlay(solo.machine, solo.chart)
     trial.evaluate_item(Place(solo.machine.position.index + 1, 1, solo.machine.position.stamp_us + 1), wanted("second"))
-    assert "whoosh:dev has created 1" in (creators.find_excess(trial, Counter()) or "")
+    assert "whoosh:dev has created 1" in (creators.explain_exceeded_quota(trial, Counter()) or "")

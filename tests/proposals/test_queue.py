@@ -16,15 +16,15 @@ from chaos.workload import steer
 from chaos.workload.solo import TERM, Solo, next_build, next_chart, the_chart
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.queue import (
-    FILL_SECONDS_MAX,
-    JUDGED_MAX,
+    ENTRY_FILL_SECONDS_MAX,
+    EVALUATED_PER_TICK_MAX,
+    EXPECTED_SECONDS_PER_ITEM,
     LIGHT_CALLER_SECONDS,
     QUEUE_ITEMS_MAX,
-    SECONDS_EACH,
-    SHORT_ENTRY_MAX,
+    SHORT_ENTRY_PROPOSALS_MAX,
     ProposalQueue,
 )
-from cluster.proposals.ranks import caller_of
+from cluster.proposals.ranks import extract_item_signer
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.raft.driver import CommitResult, NoQuorum, NotLeader
 from cluster.raft.wire import COMMAND_BYTES_MAX
@@ -350,20 +350,20 @@ async def test_new_proposals_are_refused_at_once_while_old_ones_wait_too_long(le
 
 
 async def test_new_proposals_are_refused_at_once_if_they_would_wait_too_long(leader: Leader) -> None:
-    allowed = int(WAIT_SECONDS_MAX / SECONDS_EACH)
+    allowed = int(WAIT_SECONDS_MAX / EXPECTED_SECONDS_PER_ITEM)
     asked = [await leader.ask(*[leader.stale()] * allowed)]
-    assert leader.proposals.check_overload(caller_of(leader.stale())) is None
+    assert leader.proposals.check_overload(extract_item_signer(leader.stale())) is None
     asked.append(await leader.ask(leader.stale()))
-    refusal = leader.proposals.check_overload(caller_of(leader.stale()))
+    refusal = leader.proposals.check_overload(extract_item_signer(leader.stale()))
     assert refusal is not None and (refusal.code, refusal.admitted) == (Code.OVERLOADED, False)
     assert f"{allowed + 1} proposals wait already" in refusal.reason
     await leader.gather()
-    assert leader.proposals.check_overload(caller_of(leader.stale())) is None
+    assert leader.proposals.check_overload(extract_item_signer(leader.stale())) is None
     assert not any(each.done() for each in asked)
 
 
 async def test_callers_are_served_in_turn_and_each_in_order(leader: Leader) -> None:
-    flood = [leader.created(f"pam-{number}") for number in range(2 * JUDGED_MAX)]
+    flood = [leader.created(f"pam-{number}") for number in range(2 * EVALUATED_PER_TICK_MAX)]
     _ = await leader.ask(*flood)
     _ = await leader.ask(*(by(leader, "ivy", f"ivy-{number}") for number in range(3)))
     served = await projects(leader)
@@ -379,14 +379,14 @@ async def test_what_comes_in_one_request_stays_in_order_whoever_signed_it(leader
 
 
 async def test_a_flood_makes_short_entries_only_while_there_are_light_callers(leader: Leader) -> None:
-    _ = await leader.ask(*(leader.created(f"pam-{number}") for number in range(4 * JUDGED_MAX)))
-    assert len(await projects(leader)) == JUDGED_MAX
+    _ = await leader.ask(*(leader.created(f"pam-{number}") for number in range(4 * EVALUATED_PER_TICK_MAX)))
+    assert len(await projects(leader)) == EVALUATED_PER_TICK_MAX
     _ = await leader.ask(by(leader, "ivy", "ivy"))
     served = await projects(leader)
-    assert "ivy" in served[:2] and len(served) == SHORT_ENTRY_MAX
-    assert len(await projects(leader)) == SHORT_ENTRY_MAX
+    assert "ivy" in served[:2] and len(served) == SHORT_ENTRY_PROPOSALS_MAX
+    assert len(await projects(leader)) == SHORT_ENTRY_PROPOSALS_MAX
     leader.clock.advance(LIGHT_CALLER_SECONDS)
-    assert len(await projects(leader)) == JUDGED_MAX
+    assert len(await projects(leader)) == EVALUATED_PER_TICK_MAX
 
 
 async def filling(leader):
@@ -416,7 +416,7 @@ async def test_an_entry_is_made_once_the_expected_requests_were_refused(leader):
 
 async def test_requests_that_bring_nothing_delay_an_entry_only_briefly(leader):
     await filling(leader)
-    leader.clock.advance(FILL_SECONDS_MAX + 0.001)
+    leader.clock.advance(ENTRY_FILL_SECONDS_MAX + 0.001)
     assert await projects(leader) == ["pam-0", "pam-1"]
     _ = await leader.ask(leader.created("alone"))
     assert await projects(leader) == ["alone"]
@@ -429,7 +429,7 @@ async def test_a_light_caller_does_not_wait_for_unread_requests(leader):
 
 
 async def test_a_light_caller_overtakes_the_first_batch_of_another(leader: Leader) -> None:
-    names = [f"batch-{number}" for number in range(SHORT_ENTRY_MAX)]
+    names = [f"batch-{number}" for number in range(SHORT_ENTRY_PROPOSALS_MAX)]
     documents = [leader.solo.document("PROJECT_CREATED", {"brief": "b"}, project=name, signer="op") for name in names]
     batch = await leader.ask(leader.solo.batch(documents, "op"))
     _ = await leader.ask(by(leader, "ivy", "ivy"))
@@ -439,7 +439,7 @@ async def test_a_light_caller_overtakes_the_first_batch_of_another(leader: Leade
 
 
 async def test_only_those_who_have_much_waiting_are_refused(leader: Leader) -> None:
-    _ = await leader.ask(*[leader.stale()] * (int(WAIT_SECONDS_MAX / SECONDS_EACH) + 1))
+    _ = await leader.ask(*[leader.stale()] * (int(WAIT_SECONDS_MAX / EXPECTED_SECONDS_PER_ITEM) + 1))
     assert unavailable(await one(await leader.ask(leader.stale()))) == (Code.OVERLOADED, False)
     other = await leader.ask(by(leader, "ivy", "a"))
     assert await projects(leader) == ["a"]
@@ -456,7 +456,7 @@ async def test_a_full_queue_turns_away_whoever_stands_last(leader: Leader, monke
 
 
 async def test_what_was_turned_away_does_not_count_as_a_turn(leader: Leader) -> None:
-    flood = await leader.ask(*(leader.created(f"pam-{number}") for number in range(JUDGED_MAX)))
+    flood = await leader.ask(*(leader.created(f"pam-{number}") for number in range(EVALUATED_PER_TICK_MAX)))
     leader.proposals.refuse_queued("n1 does not lead")
     _ = await flood
     _ = await leader.ask(*(by(leader, "ivy", f"ivy-{number}") for number in range(5)))
@@ -504,7 +504,7 @@ async def test_the_size_of_the_queue_in_bytes_is_limited(leader: Leader, monkeyp
 
 
 async def test_many_refusals_are_judged_in_slices(leader: Leader) -> None:
-    flood = await leader.ask(*[leader.stale(key=f"flood{number}") for number in range(2 * JUDGED_MAX)])
+    flood = await leader.ask(*[leader.stale(key=f"flood{number}") for number in range(2 * EVALUATED_PER_TICK_MAX)])
     paused = await leader.ask(leader.paused())
     kicks = leader.raft.kicks
     assert await leader.gather() is None

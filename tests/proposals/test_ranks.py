@@ -1,6 +1,6 @@
 """The order of those that wait: each caller in its turn."""
 
-from cluster.proposals.ranks import REMEMBERED, FairRanks, caller_of
+from cluster.proposals.ranks import REMEMBERED_CALLERS_MAX, FairRanks, extract_item_signer
 from swoosh.entry import FactItem, ProposalItem, SignedBatchItem
 
 
@@ -30,26 +30,26 @@ def test_a_caller_is_told_about_how_many_go_before_it() -> None:
 
 def test_callers_that_have_left_are_forgotten() -> None:
     ranks = FairRanks()
-    for number in range(3 * REMEMBERED):
+    for number in range(3 * REMEMBERED_CALLERS_MAX):
         ranks.on_served(ranks.join(f"caller {number}"))
         ranks.leave(f"caller {number}")
         ranks.on_served(ranks.join("busy"))
         ranks.leave("busy")
-    assert not ranks.waiting and len(ranks._newest) <= REMEMBERED + 1
+    assert not ranks.waiting and len(ranks._newest) <= REMEMBERED_CALLERS_MAX + 1
 
 
 def test_newcomers_without_end_neither_overtake_a_caller_for_ever_nor_fill_the_memory() -> None:
     ranks = FairRanks()
     ranks.join("regular")
     second = ranks.join("regular")
-    for number in range(3 * REMEMBERED):
+    for number in range(3 * REMEMBERED_CALLERS_MAX):
         ranks.on_served(ranks.join(f"caller {number}"))
         ranks.leave(f"caller {number}")
-    assert ranks.next_rank("new") >= second and len(ranks._newest) <= REMEMBERED + 2
+    assert ranks.next_rank("new") >= second and len(ranks._newest) <= REMEMBERED_CALLERS_MAX + 2
 
 
 def test_who_sends_an_item() -> None:
     proposal = ProposalItem(b'{"signer": "ivy", "project": "p"}')
-    assert caller_of(proposal) == caller_of(SignedBatchItem("ivy", "", (proposal,))) == "ivy"
-    assert caller_of(FactItem(b'{"provider": "license"}')) == "license"
-    assert caller_of(ProposalItem(b"\xff")) == ""
+    assert extract_item_signer(proposal) == extract_item_signer(SignedBatchItem("ivy", "", (proposal,))) == "ivy"
+    assert extract_item_signer(FactItem(b'{"provider": "license"}')) == "license"
+    assert extract_item_signer(ProposalItem(b"\xff")) == ""

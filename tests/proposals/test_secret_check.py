@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from cluster.providers.policy import PolicyInForce
+from cluster.providers.policy import PolicyFactProvider
 from cluster.providers.provider import Leadership
 from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN, decode_policy
 from cluster.shhh.report import select_quarantining_findings
 from cluster.shhh.scanner import Scanner
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from swoosh import canonical, signing
 from swoosh.outcome import Answer, Code, FactAccepted, Refused
 from swoosh.proposal import CLUSTER
@@ -66,7 +66,7 @@ def send(group: Group, name: str, document: dict[str, Any]) -> Answer:
 
 def stored(host: NodeHost) -> bytes:
     """Every row of every family, log and refusals included, and every snapshot."""
-    rows = [key + value for family in Family for key, value in host.kv.iterate(family)]
+    rows = [key + value for family in ColumnFamily for key, value in host.kv.iterate(family)]
     return b"\n".join([*rows, repr(vars(host.shelf)).encode()])
 
 
@@ -102,7 +102,7 @@ def test_the_leader_records_its_policy_and_nodes_with_another_one_report_it(grou
     other = decode_policy({"version": "other"})
 
     async def observed() -> list[Answer]:
-        provider = PolicyInForce(Scanner(BUILT_IN))
+        provider = PolicyFactProvider(Scanner(BUILT_IN))
         task = group.loop.create_task(provider.run(_leadership(group, leader)))
         while leader.node.machine.registry.fact("policy", "policy") is None:
             await leader.clock.sleep(0.1)
@@ -120,7 +120,7 @@ def test_the_leader_records_its_policy_and_nodes_with_another_one_report_it(grou
 
 async def test_a_policy_fact_that_the_cluster_refuses_is_reported() -> None:
     house = Leading()
-    house.provider = PolicyInForce(Scanner(BUILT_IN))
+    house.provider = PolicyFactProvider(Scanner(BUILT_IN))
     house.instead = Refused(Code.FACT_REFUSED, ("n1 lacks the role",), CLUSTER)
     await house.run()
     assert house.provider.problem == "the cluster refuses the policy fact: n1 lacks the role"

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from chaos.workload.solo import ELECTORS, Solo, the_chart
-from cluster.proposals.admission import Admission
+from cluster.proposals.admission import AdmissionChecker
 from cluster.providers.hmmm_votes import Tally, VoteCollector, build_certificate_inputs
 from swoosh import entry, signing
 from swoosh.entry import FactItem
@@ -29,7 +29,7 @@ class House:
 
     def __init__(self, solo: Solo, form: str) -> None:
         self.solo, self._form = solo, form
-        self.admission = Admission(solo.machine, insecure=False)
+        self.admission = AdmissionChecker(solo.machine, insecure=False)
 
     def spelled(self, name: str) -> str:
         return spellings(parse_public_key(self.solo.principals[name]) or b"")[self._form]

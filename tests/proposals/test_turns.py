@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from chaos.workload.solo import Solo, the_chart
-from cluster.proposals.turns import TURN_SECONDS, TurnScheduler
+from cluster.proposals.turns import TURN_TIMEOUT_SECONDS, TurnScheduler
 from cluster.runtime.clock import ManualClock
 from swoosh.entry import Item
 from swoosh.outcome import Accepted, Answer, Refused
@@ -94,7 +94,7 @@ async def test_a_caller_that_does_not_use_its_turn_delays_the_others_only_briefl
     desk = Desk()
     await desk.ask("other")
     _, second, third = await waiting(desk, "a", "b", "c")
-    desk.clock.advance(TURN_SECONDS)
+    desk.clock.advance(TURN_TIMEOUT_SECONDS)
     await turns(10)
     assert newest(second) == desk.solo.head() and not third.done()
     assert isinstance(await desk.ask("a"), Accepted), "it may still be the faster one"
@@ -119,10 +119,10 @@ async def test_a_caller_whose_time_ran_out_keeps_its_place() -> None:
     desk = Desk()
     await desk.ask("other")
     first = desk.ask("a", desk.old)
-    second = desk.ask("b", desk.old, until=TURN_SECONDS / 2)
+    second = desk.ask("b", desk.old, until=TURN_TIMEOUT_SECONDS / 2)
     third = desk.ask("c", desk.old)
     await turns(10)
-    desk.clock.advance(TURN_SECONDS / 2)
+    desk.clock.advance(TURN_TIMEOUT_SECONDS / 2)
     await turns(10)
     assert second.done() and not third.done()
     again = desk.ask("b", desk.old)

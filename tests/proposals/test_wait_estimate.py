@@ -1,18 +1,18 @@
 """A queue refuses newcomers as soon as they would wait too long, however fast it is."""
 
-from cluster.proposals.wait_estimate import MEASURED_QUEUE_MIN, WAIT_SECONDS_MAX, WaitEstimate
+from cluster.proposals.wait_estimate import MEASURED_QUEUE_ITEMS_MIN, WAIT_SECONDS_MAX, QueueWaitEstimator
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code
 
 
-def most(pace: WaitEstimate) -> int:
+def most(pace: QueueWaitEstimator) -> int:
     """The length of the queue at which newcomers are refused."""
     return next(waiting for waiting in range(100_000) if pace.check_overload(waiting) is not None)
 
 
 def test_the_limit_follows_the_pace_of_the_queue() -> None:
     clock = ManualClock()
-    pace = WaitEstimate(clock, expected=0.01)
+    pace = QueueWaitEstimator(clock, expected=0.01)
     assert most(pace) == WAIT_SECONDS_MAX / 0.01 + 1
     came = clock.monotonic()
     clock.advance(1.0)
@@ -23,15 +23,15 @@ def test_the_limit_follows_the_pace_of_the_queue() -> None:
     assert 1_990 < most(pace) / WAIT_SECONDS_MAX < 2_010, "it came before the others"
     clock.advance(9.0)
     for _ in range(200):
-        pace.record_wait(came, ahead=MEASURED_QUEUE_MIN)
+        pace.record_wait(came, ahead=MEASURED_QUEUE_ITEMS_MIN)
     assert most(pace) / WAIT_SECONDS_MAX < 14
-    pace.record_wait(came, ahead=MEASURED_QUEUE_MIN - 1)
+    pace.record_wait(came, ahead=MEASURED_QUEUE_ITEMS_MIN - 1)
     assert most(pace) == WAIT_SECONDS_MAX / 0.01 + 1, "the queue is short again, so it may be as fast as expected"
 
 
 def test_a_queue_that_stands_still_takes_no_one() -> None:
     clock = ManualClock()
-    pace, oldest = WaitEstimate(clock, expected=0.01), clock.monotonic()
+    pace, oldest = QueueWaitEstimator(clock, expected=0.01), clock.monotonic()
     assert pace.check_overload(1, oldest) is None
     clock.advance(WAIT_SECONDS_MAX + 0.5)
     refusal = pace.check_overload(1, oldest)

@@ -17,9 +17,9 @@ import pytest
 from chaos.live.beat_checks import CLASSES, Kept, judge
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
-from cluster.providers.beats import PHASES
+from cluster.providers.beats import BEAT_PHASES
 from cluster.runtime.randomness import SeededEntropy
-from cluster.standins.backbeat import BackbeatSimulationSettings, BeatPhase, generate_phases, schedule_messages
+from cluster.standins.backbeat import BackbeatSimulationSettings, BeatPhase, generate_beat_phases, schedule_messages
 from swoosh.outcome import Refused
 from swoosh.wal import WalRecord
 from tests.helpers.band import BEATS, REPORTS, Band
@@ -44,7 +44,7 @@ class Concert:
 async def play(score: BackbeatSimulationSettings, beats: int) -> Concert:
     band = Band()
     entropy = SeededEntropy(f"callers/{score.seed}")
-    played = list(islice(generate_phases(score, band.now_ms), beats * len(PHASES)))
+    played = list(islice(generate_beat_phases(score, band.now_ms), beats * len(BEAT_PHASES)))
     end, closed = played[-1].to_ms, Counter[str]()
     sent = [(each.at_ms, 0, each) for each in schedule_messages(score, played) if each.at_ms < end]
     tries = [

@@ -21,7 +21,7 @@ from cluster.providers.agent_discovery import REFRESH_SECONDS, TIMEOUT_SECONDS
 from cluster.providers.agents import (
     HEALTH_CHECKS_PER_LIFETIME,
     OFFERS_PER_POLL,
-    OPEN_PER_AGENT,
+    OPEN_REQUESTS_PER_AGENT_MAX,
     POLL_SECONDS,
     AgentInviter,
 )
@@ -409,13 +409,13 @@ async def test_silent_agents_delay_no_other(street: Street) -> None:
 
 
 async def test_a_silent_agent_gets_a_limited_number_of_offers_at_once(street: Street) -> None:
-    for number in range(OPEN_PER_AGENT + 4):
+    for number in range(OPEN_REQUESTS_PER_AGENT_MAX + 4):
         street.drive(lambda regions: regions.boot.licensed, f"p{number}")
         street.form()
     street.register("ada", "zoe")
     street.doors["ada"] = street.is_silent
     await street.run(2)
-    assert Counter(street.hosts()) == {"ada": OPEN_PER_AGENT, "zoe": OPEN_PER_AGENT + 4}
+    assert Counter(street.hosts()) == {"ada": OPEN_REQUESTS_PER_AGENT_MAX, "zoe": OPEN_REQUESTS_PER_AGENT_MAX + 4}
 
 
 async def test_repeated_offers_do_not_crowd_out_first_ones() -> None:

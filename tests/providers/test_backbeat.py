@@ -16,7 +16,7 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.providers import backbeat
 from cluster.providers.backbeat import CLOSE_AHEAD_SECONDS, POLL_SECONDS, RECONNECT_SECONDS
-from cluster.providers.beats import PHASES, StatusClaim
+from cluster.providers.beats import BEAT_PHASES, StatusClaim
 from cluster.standins import backbeat as standin
 from cluster.standins.backbeat import BeatPhase
 from swoosh import facts, signing, windows
@@ -180,7 +180,7 @@ NOW = 10**12
 BODIES = st.builds(
     lambda beat, phase, left: facts.BeatFact("lab", beat, False, phase, NOW + left, 1_000, WINDOW),
     st.integers(0, 6),
-    st.sampled_from(PHASES),
+    st.sampled_from(BEAT_PHASES),
     st.integers(-2, 2),
 )
 
@@ -194,7 +194,10 @@ def test_an_accepted_frame_is_later_or_follows_an_expired_one(
     body: facts.BeatFact, on_record: facts.BeatFact, left_ms: int
 ) -> None:
     reason = backbeat.find_drop_reason(body, known(on_record, left_ms), NOW)
-    later = (body.beat_index, PHASES.index(body.phase)) > (on_record.beat_index, PHASES.index(on_record.phase))
+    later = (body.beat_index, BEAT_PHASES.index(body.phase)) > (
+        on_record.beat_index,
+        BEAT_PHASES.index(on_record.phase),
+    )
     assert (reason is None) == (body.deadline_at > NOW and (later or left_ms <= 0))
 
 
@@ -205,9 +208,9 @@ def test_the_beat_index_only_increases_in_any_order_of_frames(heard: list[facts.
     for body in heard:
         if backbeat.find_drop_reason(body, held, NOW) is None:
             held = known(body, 1)
-            positions.append(backbeat.beat_position(body))
+            positions.append(backbeat.compute_beat_sort_key(body))
     assert positions == sorted(set(positions))
-    assert {*positions[-1:]} == {*sorted(backbeat.beat_position(b) for b in heard if b.deadline_at > NOW)[-1:]}
+    assert {*positions[-1:]} == {*sorted(backbeat.compute_beat_sort_key(b) for b in heard if b.deadline_at > NOW)[-1:]}
 
 
 # --- laws of the windows ----------------------------------------------------------------------------------------------
@@ -217,7 +220,7 @@ CLASSES = ("plan", "work", "review", "reverb")
 
 @settings(max_examples=60)
 @given(
-    st.sampled_from(PHASES),
+    st.sampled_from(BEAT_PHASES),
     st.integers(1, 1000),
     st.integers(1, 10_000),
     st.integers(0, 5_000),

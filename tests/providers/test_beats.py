@@ -45,7 +45,7 @@ HEX = st.text("0123456789abcdefABCDEF", min_size=4, max_size=4)
 
 
 def decode(document: Any) -> BeatFrame | BarReport:
-    return beats.decode(json.dumps(document).encode())
+    return beats.decode_backbeat_message(json.dumps(document).encode())
 
 
 def without(document: dict[str, Any], name: str) -> dict[str, Any]:
@@ -195,13 +195,13 @@ def test_the_old_format_is_recognised() -> None:
 @given(st.binary(max_size=200) | st.recursive(st.none() | st.floats() | st.text(), st.lists).map(repr).map(str.encode))
 def test_any_other_input_is_malformed(data: bytes) -> None:
     with pytest.raises(Malformed):
-        beats.decode(data)
+        beats.decode_backbeat_message(data)
 
 
 def test_long_or_deep_input_is_refused_quickly() -> None:
     for data in (b"[" * 60_000, b'{"type":' * 8_000, b" " * (beats.MESSAGE_BYTES_MAX + 1)):
         with pytest.raises(Malformed):
-            beats.decode(data)
+            beats.decode_backbeat_message(data)
 
 
 def test_a_claim_fits_its_schema() -> None:
@@ -214,4 +214,4 @@ def test_a_claim_fits_its_schema() -> None:
         "notes": "1 idle",
         "hlc": "0a10:0001:0001",
     }
-    assert re.fullmatch(beats.AGENT_NAME, "swoosh-1") and not re.fullmatch(beats.AGENT_NAME, "a.b")
+    assert re.fullmatch(beats.AGENT_NAME_PATTERN, "swoosh-1") and not re.fullmatch(beats.AGENT_NAME_PATTERN, "a.b")

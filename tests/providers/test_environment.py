@@ -12,7 +12,7 @@ from chaos.workload.solo import TERM, Solo, the_chart
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundCall, OutboundRules, Reply
 from cluster.providers.environment import (
-    FACT_LIFE_MS,
+    FACT_LIFETIME_MS,
     HEALTH_CHANGE_THRESHOLD,
     EffectReceiverSettings,
     EnvironmentProvisioner,
@@ -285,7 +285,7 @@ async def test_a_problem_ends_when_another_caller_answers_the_step(house: House)
 @pytest.mark.extended
 async def test_capacity_is_reported_regularly_and_after_a_change(house: House) -> None:
     house.allocated()
-    await house.run(2 * FACT_LIFE_MS / 1000)
+    await house.run(2 * FACT_LIFETIME_MS / 1000)
     said = house.said("capacity")
     assert said[0] == {"units_free": 100} and 3 <= len(said) <= 5
     held = house.solo.machine.registry.fact("capacity", "default")
@@ -344,7 +344,7 @@ async def test_only_what_the_receiver_said_about_a_project_without_assets_is_wit
 @pytest.mark.extended
 async def test_health_facts_are_renewed(house: House) -> None:
     house.standing("atlas")
-    await house.run(2 * FACT_LIFE_MS / 1000)
+    await house.run(2 * FACT_LIFETIME_MS / 1000)
     assert 3 <= len(house.said("health")) <= 5
     held = house.solo.machine.registry.fact("health", "atlas")
     assert held is not None and held.expires_at > house.solo.now_ms
@@ -387,7 +387,7 @@ async def test_without_an_answer_no_health_is_reported(house: House) -> None:
     house.standing("atlas")
     await house.run(1.0)
     house.site.kill()
-    await house.run(FACT_LIFE_MS / 1000)
+    await house.run(FACT_LIFETIME_MS / 1000)
     assert len(house.said("health")) == 1
     held = house.solo.machine.registry.fact("health", "atlas")
     assert held is not None and held.expires_at <= house.solo.now_ms

@@ -9,7 +9,7 @@ import pytest
 
 from chaos.workload.solo import ELECTORS, Solo
 from cluster.providers import hmmm_votes
-from cluster.providers.hmmm_votes import POLL_SECONDS, PROPOSAL, Tally, VoteCollector
+from cluster.providers.hmmm_votes import POLL_SECONDS, PROPOSAL_MESSAGE_TYPE, Tally, VoteCollector
 from swoosh import principal, proposal, signing
 from swoosh.entry import ProposalItem
 from swoosh.errors import Malformed
@@ -88,7 +88,7 @@ def test_only_electors_of_this_election_vote(hall: Hall) -> None:
 
 
 def test_the_number_of_stored_votes_is_limited(hall: Hall, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hmmm_votes, "VOTES_MAX", 2)
+    monkeypatch.setattr(hmmm_votes, "COLLECTED_VOTES_MAX", 2)
     assert [hall.take(ballot(hall.solo, name)) for name in ("ed", "eli")] == ["counted", "counted"]
     full = hall.votes.tally(hall.solo.project, ballot(hall.solo, "eva"))
     assert isinstance(full, Unavailable) and not full.admitted
@@ -225,13 +225,15 @@ async def test_votes_to_remove_a_member_are_only_collected(hall: Hall) -> None:
 
 def test_only_messages_with_a_vote_or_a_proposal_are_handled(hall: Hall) -> None:
     vote = ballot(hall.solo, "ed")
-    assert hmmm_votes.parse_message(message(vote, hop_count=3)) == vote
-    assert hmmm_votes.parse_message(message({"transition": "T"}, type=PROPOSAL)) == {"transition": "T"}
+    assert hmmm_votes.parse_hmmm_message(message(vote, hop_count=3)) == vote
+    assert hmmm_votes.parse_hmmm_message(message({"transition": "T"}, type=PROPOSAL_MESSAGE_TYPE)) == {
+        "transition": "T"
+    }
     assert (
-        hmmm_votes.parse_message({"type": "hmmm.message", "from": {"agent_id": "a", "role": "b"}, "message": "hm"})
+        hmmm_votes.parse_hmmm_message({"type": "hmmm.message", "from": {"agent_id": "a", "role": "b"}, "message": "hm"})
         is None
     )
-    assert hmmm_votes.parse_message({"type": "task_claim"}) is None
+    assert hmmm_votes.parse_hmmm_message({"type": "task_claim"}) is None
 
 
 @pytest.mark.parametrize(
@@ -249,4 +251,4 @@ def test_only_messages_with_a_vote_or_a_proposal_are_handled(hall: Hall) -> None
 )
 def test_handled_messages_are_read_strictly(hall: Hall, change: dict[str, Any]) -> None:
     with pytest.raises(Malformed):
-        hmmm_votes.parse_message({**message(ballot(hall.solo, "ed")), **change})
+        hmmm_votes.parse_hmmm_message({**message(ballot(hall.solo, "ed")), **change})

@@ -20,15 +20,15 @@ from cluster.network.outbound import (
     UnreachableError,
     is_busy_reply,
 )
-from cluster.node.automatic_proposals import AutomaticProposals
+from cluster.node.automatic_proposals import AutomaticProposer
 from cluster.providers import kaching
 from cluster.providers.kaching import (
     RETRY_SECONDS,
     RETRY_SECONDS_MAX,
     ClaimNames,
-    Kaching,
+    KachingProvider,
     KachingSettings,
-    NoValidToken,
+    NoValidLicenseToken,
 )
 from cluster.providers.license import POLL_SECONDS
 from cluster.providers.provider import Leadership
@@ -89,14 +89,14 @@ class Office(Leading):
         nodes = Leadership(
             TERM, self.solo.machine, self.clock, NodeKey.from_private_key(self.solo.keys["n1"]), self.submit
         )
-        self.steward = AutomaticProposals(nodes, boots_default=True)
+        self.steward = AutomaticProposer(nodes, boots_default=True)
         self.provider = self.another()
 
     def terms(self, **how: Any) -> KachingSettings:
         return replace(KachingSettings("http://h", "lic-1", SECRET, self.authority.public_key), **how)
 
-    def another(self, seed: int = 1, **how: Any) -> Kaching:
-        return Kaching(self.terms(**how), "n1", self.line, SeededEntropy(seed))
+    def another(self, seed: int = 1, **how: Any) -> KachingProvider:
+        return KachingProvider(self.terms(**how), "n1", self.line, SeededEntropy(seed))
 
     def running(self) -> AbstractAsyncContextManager[None]:
         return running(self.provider.run(self.leadership), self.steward.run())
@@ -258,7 +258,7 @@ async def test_the_wait_between_attempts_increases(office: Office) -> None:
     asked = office.asked_at()
     pauses = [later - earlier for earlier, later in pairwise(asked)]
     assert pauses[0] <= RETRY_SECONDS + Office.step
-    assert pauses[-1] >= RETRY_SECONDS_MAX * (1 - kaching.JITTER)
+    assert pauses[-1] >= RETRY_SECONDS_MAX * (1 - kaching.PAUSE_JITTER_SHARE)
     assert max(pauses) <= RETRY_SECONDS_MAX + Office.step
 
 
@@ -388,29 +388,29 @@ def read(office: Office, text: str, **how: Any) -> facts.LicenseFact:
 )
 def test_a_token_must_answer_the_current_request(office: Office, change: dict[str, Any], reason: str) -> None:
     assert read(office, token(office)).status == "active"
-    with pytest.raises(NoValidToken, match=reason):
+    with pytest.raises(NoValidLicenseToken, match=reason):
         read(office, token(office, **change))
 
 
 @pytest.mark.parametrize("text", ["", ".", "..", "a.b.c", "é.b.c", "x" * 100_000])
 def test_an_invalid_token_counts_as_a_missing_answer(office: Office, text: str) -> None:
-    with pytest.raises(NoValidToken):
+    with pytest.raises(NoValidLicenseToken):
         read(office, text)
 
 
 def test_a_changed_token_is_refused(office: Office) -> None:
     head, body, signature = token(office).split(".")
     forged = base64.urlsafe_b64encode(b'{"status":"active","exp":1900000000}').rstrip(b"=").decode()
-    with pytest.raises(NoValidToken, match="not signed"):
+    with pytest.raises(NoValidLicenseToken, match="not signed"):
         read(office, f"{head}.{forged}.{signature}")
-    with pytest.raises(NoValidToken, match="not signed"):
+    with pytest.raises(NoValidLicenseToken, match="not signed"):
         read(office, f"{head}.{body}.")
 
 
 @pytest.mark.parametrize("body", [b"", b"null", b"[]", b"{}", b'{"token": 1}', b"\xff", b"<html>"])
 def test_an_answer_without_a_token_counts_as_missing(office: Office, body: bytes) -> None:
     for status in (200, 301, 403, 500):
-        with pytest.raises(NoValidToken, match=f"status {status} without a token"):
+        with pytest.raises(NoValidLicenseToken, match=f"status {status} without a token"):
             kaching.parse_token_response(office.terms(), Reply(status, {}, body), cluster_id="c", nonce="n", now_ms=NOW)
 
 

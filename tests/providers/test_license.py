@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from chaos.workload.solo import TERM
-from cluster.providers.license import LIFE_MS, POLL_SECONDS, LicenseFile
+from cluster.providers.license import FACT_LIFETIME_MS, POLL_SECONDS, LicenseFileProvider
 from swoosh import canonical
 from swoosh.outcome import Code, Refused
 from tests.helpers.leading import Leading
@@ -23,7 +23,7 @@ class Shop(Leading):
 
     def __init__(self, path: Path) -> None:
         super().__init__()
-        self.path, self.provider = path, LicenseFile(path)
+        self.path, self.provider = path, LicenseFileProvider(path)
 
     def write(self, *, by: str = "probe", subject: str | None = None, lasts_ms: int = YEAR_MS, **change: Any) -> None:
         until = self.solo.now_ms + lasts_ms
@@ -42,9 +42,11 @@ def shop(tmp_path: Path) -> Shop:
 @pytest.mark.extended
 async def test_a_file_becomes_a_fact_and_stays_fresh(shop: Shop) -> None:
     shop.write()
-    await shop.run(LIFE_MS / 1000 * 2)
+    await shop.run(FACT_LIFETIME_MS / 1000 * 2)
     assert len(shop.facts) == 4, "at the start, and at each two thirds of an hour"
-    assert all(fact.expires_at <= fact.observed_at + LIFE_MS and fact.gathered_term == TERM for fact in shop.facts)
+    assert all(
+        fact.expires_at <= fact.observed_at + FACT_LIFETIME_MS and fact.gathered_term == TERM for fact in shop.facts
+    )
     held = shop.solo.machine.registry.fact("license", shop.solo.machine.cluster_id)
     assert held is not None and held.expires_at > shop.solo.now_ms
 

@@ -10,7 +10,7 @@ import pytest
 from chaos.workload.solo import TERM
 from cluster.network.outbound import OutboundBlocked, UnreachableError
 from cluster.providers import mcp
-from cluster.providers.mcp import ToolProbe
+from cluster.providers.mcp import ToolServerMonitor
 from cluster.providers.mcp_probe import McpProtocolError, ServerInfo, ToolServer
 from swoosh import facts
 from swoosh.facts import StoredFact
@@ -38,12 +38,12 @@ class Bench(Leading):
         self.soon: list[Answers] = []
         """What the next probes get. The last answer stays."""
         self.looks = 0
-        monkeypatch.setattr(mcp, "probe", self._probe)
+        monkeypatch.setattr(mcp, "probe_tool_server", self._probe)
 
     def lead(self, term: int = TERM) -> None:
         """Another node leads."""
         super().lead(term)
-        self.provider = ToolProbe(SERVER, None)  # type: ignore[arg-type]  # the probe is played
+        self.provider = ToolServerMonitor(SERVER, None)  # type: ignore[arg-type]  # the probe is played
 
     async def _probe(self, *_: Any) -> ServerInfo:
         self.looks += 1

@@ -11,13 +11,13 @@ import pytest
 
 from cluster.network.outbound import OutboundBlocked, OutboundCall, Reply, UnreachableError
 from cluster.providers.mcp_probe import (
-    BYTES_MAX,
-    LEGACY,
-    MODERN,
+    HANDSHAKE_REVISIONS,
+    RESPONSE_BYTES_MAX,
+    STATELESS_REVISION,
     McpProtocolError,
     ServerInfo,
     ToolServer,
-    probe,
+    probe_tool_server,
     tools_hash,
 )
 from cluster.runtime.clock import ManualClock
@@ -25,9 +25,9 @@ from cluster.runtime.clock import ManualClock
 SERVER = ToolServer("search", "http://tools.example/mcp", token="secret-token", timeout=5.0)
 TOOL = {"name": "find", "description": "d", "inputSchema": {"type": "object"}}
 INFO = {"name": "search", "version": "1.4.2"}
-DISCOVERED = {"supportedVersions": [MODERN], "_meta": {"io.modelcontextprotocol/serverInfo": INFO}}
-GREETED = {"protocolVersion": LEGACY[0], "serverInfo": INFO}
-KNOWN = ServerInfo("search", "1.4.2", MODERN, tools_hash([TOOL]))
+DISCOVERED = {"supportedVersions": [STATELESS_REVISION], "_meta": {"io.modelcontextprotocol/serverInfo": INFO}}
+GREETED = {"protocolVersion": HANDSHAKE_REVISIONS[0], "serverInfo": INFO}
+KNOWN = ServerInfo("search", "1.4.2", STATELESS_REVISION, tools_hash([TOOL]))
 
 Say = Callable[[OutboundCall], Reply]
 
@@ -105,13 +105,13 @@ class Scripted:
 
 async def look(**says: Say | Exception) -> tuple[ServerInfo, Scripted]:
     server = Scripted(ManualClock(), **says)
-    return await probe(SERVER, server, server.clock), server
+    return await probe_tool_server(SERVER, server, server.clock), server
 
 
 async def refused(**says: Say | Exception) -> tuple[str, Scripted]:
     server = Scripted(ManualClock(), **says)
     with pytest.raises(McpProtocolError) as complaint:
-        await probe(SERVER, server, server.clock)
+        await probe_tool_server(SERVER, server, server.clock)
     assert "secret-token" not in str(complaint.value)
     return str(complaint.value), server
 
@@ -125,7 +125,11 @@ async def test_a_modern_server_is_probed_without_a_handshake() -> None:
     for call in server.calls:
         sent = json.loads(call.body or b"")
         meta = sent["params"]["_meta"]
-        assert call.headers["MCP-Protocol-Version"] == meta["io.modelcontextprotocol/protocolVersion"] == MODERN
+        assert (
+            call.headers["MCP-Protocol-Version"]
+            == meta["io.modelcontextprotocol/protocolVersion"]
+            == STATELESS_REVISION
+        )
         assert call.headers["Mcp-Method"] == sent["method"]
         assert meta["io.modelcontextprotocol/clientCapabilities"] == {}
         assert call.headers["Authorization"] == "Bearer secret-token"
@@ -135,13 +139,13 @@ async def test_a_modern_server_is_probed_without_a_handshake() -> None:
 
 async def test_an_older_server_gets_a_handshake_and_its_session_is_ended() -> None:
     found, server = await look(server__discover=raw(404), initialize=greeting)
-    assert found == KNOWN._replace(protocol_version=LEGACY[0])
+    assert found == KNOWN._replace(protocol_version=HANDSHAKE_REVISIONS[0])
     assert server.asked == ["server/discover", "initialize", "notifications/initialized", "tools/list", "DELETE"]
     _, hello, *later = server.calls
-    assert json.loads(hello.body or b"")["params"]["protocolVersion"] == LEGACY[0]
+    assert json.loads(hello.body or b"")["params"]["protocolVersion"] == HANDSHAKE_REVISIONS[0]
     assert not {"MCP-Protocol-Version", "Mcp-Method", "Mcp-Session-Id"} & set(hello.headers)
     for call in later:
-        assert (call.headers["Mcp-Session-Id"], call.headers["MCP-Protocol-Version"]) == ("s-1", LEGACY[0])
+        assert (call.headers["Mcp-Session-Id"], call.headers["MCP-Protocol-Version"]) == ("s-1", HANDSHAKE_REVISIONS[0])
     assert "_meta" not in json.loads(later[1].body or b"")["params"]
 
 
@@ -165,11 +169,11 @@ async def test_a_probe_has_one_deadline_for_all_requests() -> None:
 
     server = Scripted(clock, server__discover=slow, initialize=slow)
     with pytest.raises(McpProtocolError):
-        await probe(SERVER, server, clock)
+        await probe_tool_server(SERVER, server, clock)
     assert [call.timeout for call in server.calls] == [5.0, 3.0]
     late = Scripted(clock, tools__list=too_slow)
     with pytest.raises(McpProtocolError, match="more than 5 s"):
-        await probe(SERVER, late, clock)
+        await probe_tool_server(SERVER, late, clock)
 
 
 # --- which era --------------------------------------------------------------------------------------------------------
@@ -196,7 +200,7 @@ async def test_a_probe_has_one_deadline_for_all_requests() -> None:
 )
 async def test_an_unknown_method_error_shows_an_older_server(says: Say) -> None:
     found, server = await look(server__discover=says)
-    assert found.protocol_version == LEGACY[0] and "initialize" in server.asked
+    assert found.protocol_version == HANDSHAKE_REVISIONS[0] and "initialize" in server.asked
 
 
 @pytest.mark.parametrize(
@@ -231,11 +235,11 @@ async def test_other_errors_do_not_show_the_age_of_a_server(says: Say) -> None:
 async def test_a_missing_answer_does_not_show_the_age_of_a_server(silence: Exception) -> None:
     server = Scripted(ManualClock(), server__discover=silence)
     with pytest.raises(type(silence)):
-        await probe(SERVER, server, server.clock)
+        await probe_tool_server(SERVER, server, server.clock)
     assert server.asked == ["server/discover"]
 
 
-@pytest.mark.parametrize("version", ["2099-01-01", MODERN, None, 3])
+@pytest.mark.parametrize("version", ["2099-01-01", STATELESS_REVISION, None, 3])
 async def test_an_echoed_request_is_not_accepted_as_a_handshake(version: Any) -> None:
     complaint, _ = await refused(server__discover=raw(400), initialize=result(protocolVersion=version))
     assert "no handshake" in complaint
@@ -277,7 +281,7 @@ async def test_a_stream_without_an_answer_is_an_error() -> None:
         raw(200, b'{"jsonrpc":"2.0","id":2,"result":{"tools":' + b"[" * 100_000),
         rpc(result=[TOOL]),
         result(tools=[TOOL], nextCursor="again"),
-        result(tools=[{**TOOL, "description": "x" * BYTES_MAX}]),
+        result(tools=[{**TOOL, "description": "x" * RESPONSE_BYTES_MAX}]),
         error(-32603, 200),
     ],
 )
@@ -295,7 +299,7 @@ async def test_a_name_that_cannot_be_recorded_is_refused(named: dict[str, Any]) 
 
 @pytest.mark.parametrize("meta", [{}, None, [], {"io.modelcontextprotocol/serverInfo": "me"}])
 async def test_a_server_without_a_name_is_accepted(meta: Any) -> None:
-    found, _ = await look(server__discover=result(supportedVersions=[MODERN], _meta=meta))
+    found, _ = await look(server__discover=result(supportedVersions=[STATELESS_REVISION], _meta=meta))
     assert found == KNOWN._replace(name="", version="")
 
 
@@ -340,7 +344,7 @@ async def test_a_cancelled_probe_ends_at_once() -> None:
             return await super().request(call)
 
     server = Silent(ManualClock(), server__discover=raw(400))
-    looking = asyncio.ensure_future(probe(SERVER, server, server.clock))
+    looking = asyncio.ensure_future(probe_tool_server(SERVER, server, server.clock))
     while "tools/list" not in server.asked:
         await asyncio.sleep(0)
     looking.cancel()
@@ -358,6 +362,6 @@ async def test_an_empty_cursor_leads_to_the_next_page() -> None:
         return result(tools=[TOOL], nextCursor="")(call)
 
     clock = ManualClock()
-    seen = await probe(SERVER, Scripted(clock, tools__list=pages), clock)
-    alone = await probe(SERVER, Scripted(clock, tools__list=result(tools=[TOOL])), clock)
+    seen = await probe_tool_server(SERVER, Scripted(clock, tools__list=pages), clock)
+    alone = await probe_tool_server(SERVER, Scripted(clock, tools__list=result(tools=[TOOL])), clock)
     assert seen.tools_hash != alone.tools_hash

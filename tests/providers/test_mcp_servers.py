@@ -5,7 +5,14 @@ from __future__ import annotations
 import pytest
 
 from cluster.network.outbound import OutboundClient, OutboundHttpTransport, OutboundRules, extract_host_and_port
-from cluster.providers.mcp_probe import LEGACY, MODERN, McpProtocolError, ServerInfo, ToolServer, probe
+from cluster.providers.mcp_probe import (
+    HANDSHAKE_REVISIONS,
+    STATELESS_REVISION,
+    McpProtocolError,
+    ServerInfo,
+    ToolServer,
+    probe_tool_server,
+)
 from cluster.runtime.clock import SystemClock
 from tests.helpers.toolserver import of_era, search_server, serving
 
@@ -18,7 +25,9 @@ async def look(url: str, token: str = "") -> ServerInfo:
     rules.closed = lambda project: None
     sockets = OutboundHttpTransport()
     try:
-        return await probe(ToolServer("search", url, token, timeout=10.0), OutboundClient(rules, sockets.send), CLOCK)
+        return await probe_tool_server(
+            ToolServer("search", url, token, timeout=10.0), OutboundClient(rules, sockets.send), CLOCK
+        )
     finally:
         await sockets.close()
 
@@ -31,7 +40,12 @@ async def test_modern_and_older_servers_give_their_name_version_and_tools(statel
         app = search_server().streamable_http_app(json_response=as_json, stateless_http=stateless)
         async with serving(of_era(app, era)) as url:
             found[era] = await look(url)
-    assert [seen.protocol_version for seen in found.values()] == [MODERN, MODERN, LEGACY[0], LEGACY[0]]
+    assert [seen.protocol_version for seen in found.values()] == [
+        STATELESS_REVISION,
+        STATELESS_REVISION,
+        HANDSHAKE_REVISIONS[0],
+        HANDSHAKE_REVISIONS[0],
+    ]
     [known] = {seen._replace(protocol_version="") for seen in found.values()}
     assert (known.name, known.version) == ("search", "1.4.2"), "and the tools hash to the same in both eras"
 

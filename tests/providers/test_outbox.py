@@ -19,14 +19,14 @@ from chaos.workload.solo import TERM
 from cluster.network.outbound import OutboundBlocked, OutboundCall, Reply, UnreachableError
 from cluster.node.leader_work import LeaderWork
 from cluster.providers.bubble import BubbleSettings
-from cluster.providers.outbox import COMMIT_SECONDS, ROUND_RECORDS, UNCOMMITTED_MAX
+from cluster.providers.outbox import PROGRESS_COMMIT_SECONDS, ROUND_RECORDS_MAX, UNCOMMITTED_RECORDS_MAX
 from cluster.providers.slurp import SlurpSettings
 from cluster.providers.system import ProviderContext
 from cluster.runtime.exits import Redactor
 from cluster.runtime.randomness import SeededEntropy
-from cluster.storage.append_file import MemoryLines
+from cluster.storage.append_file import MemoryLineAppender
 from cluster.storage.kv import MemoryKeyValue
-from cluster.storage.store import ORIGIN, Store
+from cluster.storage.store import INITIAL_POSITION, Store
 from swoosh import decision, genesis
 from swoosh import entry as log_entry
 from swoosh.entry import LogEntry, Note, OutboxDeliveredItem
@@ -81,11 +81,11 @@ class Works(Leading):
         super().__init__()
         rows = genesis.build_initial_rows(self.solo.genesis, self.solo.chart)
         self.kv = MemoryKeyValue()
-        self.store = Store.create(self.kv, rows, ORIGIN, {})
+        self.store = Store.create(self.kv, rows, INITIAL_POSITION, {})
         self.store.commit(Applied(Position(1, TERM, 0)))
         self.notes: list[Note] = []
         self.leads = True
-        self.outside, self.lines = Outside(), MemoryLines()
+        self.outside, self.lines = Outside(), MemoryLineAppender()
         node = ProviderContext(
             "n1", "c", self.outside, SeededEntropy(1), self.store, redact, lines=lambda path, bytes_max: self.lines
         )
@@ -127,14 +127,14 @@ async def test_every_decision_record_arrives_once_in_order_with_its_id_as_key(wo
     async with works.running():
         await works.pass_time(1)
         works.toggle("gemini", 3)
-        await works.pass_time(COMMIT_SECONDS)
+        await works.pass_time(PROGRESS_COMMIT_SECONDS)
     assert works.outside.of("apollo") == list(range(1, 7))
     assert works.outside.of("gemini") == list(range(1, 5))
     ids = [each["dr_id"] for each in works.outside.documents()]
     assert len(set(ids)) == len(ids) == 10
     assert [call.headers["Idempotency-Key"] for call in works.outside.taken] == ids
     assert {call.project for call in works.outside.taken} == {"apollo", "gemini"}
-    assert works.store.delivered_seq("bubble", "apollo") == 6
+    assert works.store.read_delivered_seq("bubble", "apollo") == 6
 
 
 async def test_a_sink_gets_the_hashed_record_and_its_place_in_the_chain(works: Works) -> None:
@@ -170,7 +170,7 @@ async def test_every_submission_arrives_and_links_to_its_decision() -> None:
     async with works.running():
         await works.pass_time(1)
         works.drive(lambda regions: len(regions.execution.submissions) == 2)
-        await works.pass_time(COMMIT_SECONDS)
+        await works.pass_time(PROGRESS_COMMIT_SECONDS)
     found = works.outside.documents()
     assert [each["project"] for each in found] == ["apollo", "apollo"]
     for document, call in zip(found, works.outside.taken, strict=True):
@@ -179,7 +179,7 @@ async def test_every_submission_arrives_and_links_to_its_decision() -> None:
         assert document["delivery"]["links"]["decision"][0] == decision.format_bubble_address(document["decision"])
         assert call.url == f"http://slurp.test/teams/apollo/submissions/{document['submission_id']}"
         assert (call.method, call.system, call.headers["Authorization"]) == ("PUT", "slurp", "Bearer secret")
-    assert works.store.delivered_seq("slurp", "apollo") == found[-1]["delivery"]["seq"]
+    assert works.store.read_delivered_seq("slurp", "apollo") == found[-1]["delivery"]["seq"]
 
 
 async def test_a_decision_that_accepts_a_submission_links_to_it(works: Works) -> None:
@@ -232,7 +232,7 @@ async def test_delivery_is_retried_until_the_sink_returns(works: Works) -> None:
         await works.pass_time(30)
         assert works.provider.problem == "nobody there"
         assert 5 <= works.outside.calls <= 15, "ever more slowly, and not too slowly"
-        assert works.provider.gauges(works.clock.wall_us())["oldest_s"] > 29
+        assert works.provider.collect_gauges(works.clock.wall_us())["oldest_s"] > 29
         works.outside.answer = lambda call: 200
         await works.pass_time(6)
         assert works.outside.of("apollo") == [1]
@@ -242,7 +242,7 @@ async def test_delivery_is_retried_until_the_sink_returns(works: Works) -> None:
 async def test_work_that_begins_anew_during_a_delivery_delivers_the_rest(works: Works) -> None:
     """As when a leader takes up another signing key."""
     works.create("apollo")
-    works.toggle("apollo", 2 * ROUND_RECORDS)
+    works.toggle("apollo", 2 * ROUND_RECORDS_MAX)
     answer = works.outside.request
     works.outside.request = lambda call: asyncio.Future()  # type: ignore[assignment, method-assign, return-value]
     work = LeaderWork(works.clock, asyncio.ensure_future, dict, boots_default=False)
@@ -344,7 +344,7 @@ async def test_only_an_admin_can_skip_a_refused_record(works: Works) -> None:
         assert await works.provider.pass_over("apollo", 2, "root") is None
         await works.pass_time(3)
     assert works.outside.of("apollo") == [1, 3, 4]
-    (left_out,) = Store(works.kv).passed_over_records("bubble")
+    (left_out,) = Store(works.kv).iterate_skipped_records("bubble")
     assert (left_out.project, left_out.seq, left_out.by) == ("apollo", 2, "root")
     assert "422" in left_out.reason
     assert next(works.store.decisions("apollo", 2, 1)), "and the cluster still has it"
@@ -363,7 +363,7 @@ async def test_a_project_without_a_license_does_not_delay_others(works: Works) -
     async with works.running():
         await works.pass_time(30)
         assert (works.outside.of("apollo"), works.outside.of("gemini")) == ([], [1])
-        seen = works.provider.gauges(works.clock.wall_us())
+        seen = works.provider.collect_gauges(works.clock.wall_us())
         assert (seen["blocked"], seen["backlog"], seen["oldest_s"]) == (1, 1, 0.0), "what may not leave is not late"
         assert works.provider.problem is None, "a license is no trouble of the sink's"
         lapsed.clear()
@@ -392,12 +392,12 @@ async def test_a_conflict_counts_as_delivered_only_if_it_is_about_the_same_recor
 
     works.outside.answer, works.outside.said = lambda call: 409, said
     async with works.running():
-        await works.pass_time(1 + COMMIT_SECONDS)
-        assert [works.store.delivered_seq("bubble", name) for name in ("apollo", "gemini")] == [0, 1]
+        await works.pass_time(1 + PROGRESS_COMMIT_SECONDS)
+        assert [works.store.read_delivered_seq("bubble", name) for name in ("apollo", "gemini")] == [0, 1]
         assert "the archive is closed" in str(works.provider.build_status(0)["held"])
         works.outside.said = lambda call: b"have " + call.headers["Idempotency-Key"].encode()
         await works.pass_time(90)
-    assert works.store.delivered_seq("bubble", "apollo") == 1
+    assert works.store.read_delivered_seq("bubble", "apollo") == 1
 
 
 async def test_the_numbers_of_records_in_flight_and_without_a_note_are_limited(works: Works) -> None:
@@ -413,7 +413,7 @@ async def test_the_numbers_of_records_in_flight_and_without_a_note_are_limited(w
     done = dict.fromkeys(names, 0)
     for note in marked:
         step = sum(seq - done[project] for project, seq in note.upto)
-        assert step <= UNCOMMITTED_MAX + ROUND_RECORDS
+        assert step <= UNCOMMITTED_RECORDS_MAX + ROUND_RECORDS_MAX
         done |= dict(note.upto)
 
 
@@ -423,27 +423,27 @@ async def test_a_quiet_cluster_writes_few_notes(works: Works) -> None:
         for _ in range(20):
             works.toggle("apollo", 2)
             await works.pass_time(0.5)
-        await works.pass_time(COMMIT_SECONDS)
+        await works.pass_time(PROGRESS_COMMIT_SECONDS)
         quiet = len(works.notes)
         await works.pass_time(60)
-    assert quiet <= 20 * 0.5 / COMMIT_SECONDS + 2
+    assert quiet <= 20 * 0.5 / PROGRESS_COMMIT_SECONDS + 2
     assert len(works.notes) == quiet, "nothing new, nothing to note"
 
 
 async def test_a_new_leader_continues_from_the_last_note(works: Works) -> None:
     works.create("apollo")
     async with works.running():
-        await works.pass_time(COMMIT_SECONDS + 1)
+        await works.pass_time(PROGRESS_COMMIT_SECONDS + 1)
         works.toggle("apollo", 2)
         await turns(40)
     assert works.outside.of("apollo") == [1, 2, 3]
-    assert works.store.delivered_seq("bubble", "apollo") == 1
+    assert works.store.read_delivered_seq("bubble", "apollo") == 1
     works.outside.taken.clear()
     async with works.running():
-        await works.pass_time(COMMIT_SECONDS + 1)
+        await works.pass_time(PROGRESS_COMMIT_SECONDS + 1)
     assert works.outside.of("apollo") == [2, 3]
     async with works.running():
-        await works.pass_time(COMMIT_SECONDS + 1)
+        await works.pass_time(PROGRESS_COMMIT_SECONDS + 1)
     assert works.outside.of("apollo") == [2, 3], "all of it is noted now"
 
 
@@ -466,7 +466,7 @@ async def test_a_file_gets_one_complete_line_for_each_record() -> None:
     works.toggle("apollo", 3)
     async with works.running():
         await works.pass_time(1)
-        works.lines.cut_off(len(works.lines.content) - 7)
+        works.lines.simulate_power_cut(len(works.lines.content) - 7)
     async with works.running():
         await works.pass_time(1)
     found = [msgspec.json.decode(line) for line in works.lines.content.splitlines()]

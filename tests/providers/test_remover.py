@@ -5,10 +5,10 @@ import json
 from chaos.workload import steer
 from chaos.workload.solo import TERM
 from cluster.integrity.archive_check import ArchiveCheck
-from cluster.integrity.stored import open_for_check
+from cluster.integrity.stored import open_store_for_check
 from cluster.providers.archive import Archiver
 from cluster.providers.provider import Leadership
-from cluster.providers.remover import Remover
+from cluster.providers.remover import ExpiredDataRemover
 from cluster.runtime.clock import ManualClock
 from cluster.security.node_key import NodeKey
 from cluster.storage import archive
@@ -17,7 +17,7 @@ from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
 
 
 async def test_a_councils_finished_tasks_move_to_the_archive():
-    solo, folder = StoredSolo(settings={"window_source": "always_open"}), archive.MemoryFolder()
+    solo, folder = StoredSolo(settings={"window_source": "always_open"}), archive.MemoryArchiveFolder()
     steer.drive(solo, lambda regions: len(regions.execution.history) == 2)
     finished = set(solo.regions().results.entries)
     assert {"t1", "t1@1"} <= finished
@@ -29,7 +29,7 @@ async def test_a_councils_finished_tasks_move_to_the_archive():
         solo.now_ms = clock.wall_us() // 1000
         return list(solo.apply(*items).outcomes)
 
-    remover = Remover(solo.store, Archiver("/archive", folder, cluster_id), [], list)
+    remover = ExpiredDataRemover(solo.store, Archiver("/archive", folder, cluster_id), [], list)
     async with running(
         remover.run(Leadership(TERM, solo.machine, clock, NodeKey.from_private_key(solo.keys["n1"]), submit))
     ):
@@ -38,12 +38,12 @@ async def test_a_councils_finished_tasks_move_to_the_archive():
             await turns(10)
     results = solo.regions().results
     assert (len(results.entries), results.removed, remover.problem) == (0, len(finished), None)
-    [(_, path)] = archive.list_task_files(folder, cluster_id, "default", archive.TaskKind.COUNCIL)
-    assert archive.read_tasks(folder, path).keys() == finished
-    assert "ucxl://evidence/t1" in json.dumps(archive.read_tasks(folder, path)["t1"])
+    [(_, path)] = archive.list_task_files(folder, cluster_id, "default", archive.ArchivedTaskKind.COUNCIL)
+    assert archive.read_archived_tasks(folder, path).keys() == finished
+    assert "ucxl://evidence/t1" in json.dumps(archive.read_archived_tasks(folder, path)["t1"])
 
     def findings():
-        check = ArchiveCheck(open_for_check(solo.kv, solo.chart), folder)
+        check = ArchiveCheck(open_store_for_check(solo.kv, solo.chart), folder)
         check.run()
         return [each.reason for each in check.findings]
 

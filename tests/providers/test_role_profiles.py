@@ -16,12 +16,12 @@ SHIPPED = Path(__file__).parent.parent.parent / "deploy" / "roles" / "human-role
 
 def faults(text: str) -> str:
     with pytest.raises(Malformed) as found:
-        role_profiles.parse_profiles(text.encode(errors="surrogateescape"))
+        role_profiles.parse_role_profiles(text.encode(errors="surrogateescape"))
     return found.value.reason
 
 
 def test_the_shipped_example_is_valid_for_a_council() -> None:
-    roles = role_profiles.parse_profiles(SHIPPED.read_bytes())
+    roles = role_profiles.parse_role_profiles(SHIPPED.read_bytes())
     assert len(roles) == 12 and sum(role.core for role in roles.values()) == 6
     assert all(role.capabilities and role.description and role.display_name for role in roles.values())
     assert [name for name, role in roles.items() if role.default_brief_owner] == ["tech-lead"]
@@ -29,7 +29,7 @@ def test_the_shipped_example_is_valid_for_a_council() -> None:
 
 def test_a_role_is_described_in_the_format_of_whoosh() -> None:
     written = b"roles:\n  qa: {display_name: Tester, description: Tests., skills: [testing], core: true}\n  ux:\n"
-    qa, ux = role_profiles.parse_profiles(written).values()
+    qa, ux = role_profiles.parse_role_profiles(written).values()
     assert qa.claim_fields == {
         "role_name": "qa",
         "display_name": "Tester",
@@ -86,4 +86,4 @@ def test_an_invalid_value_is_named(text: str, fault: str) -> None:
 def test_a_file_may_be_saved_by_any_editor() -> None:
     text = "roles:\n  dev:\n    core: true\n"
     for encoded in (text.encode("utf-8-sig"), text.encode("utf-16"), text.replace("\n", "\r\n").encode()):
-        assert role_profiles.parse_profiles(encoded) == role_profiles.parse_profiles(text.encode())
+        assert role_profiles.parse_role_profiles(encoded) == role_profiles.parse_role_profiles(text.encode())

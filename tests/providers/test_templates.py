@@ -8,7 +8,7 @@ import pytest
 from cluster.providers.bubble import DecisionRecordSource
 from cluster.providers.outbox import RecordSource
 from cluster.providers.slurp import SubmissionRecordSource
-from cluster.providers.templates import DELIVERY, RecordTemplate
+from cluster.providers.templates import DELIVERY_FIELDS, RecordTemplate
 
 RECORD = {"dr_id": "sha256-1", "signer": "alice", "guards": {"authorised": {"ok": True}}}
 SENT = {"seq": 7, "timestamp": 5, "links": {"self": ["bubble://dr/1"]}, "redacted": []}
@@ -52,4 +52,6 @@ def test_a_template_that_cannot_be_filled_in_is_refused(fields: dict[str, str], 
 def test_added_members_do_not_replace_members_of_the_record(records: type[RecordSource]) -> None:
     members = records.field_names
     assert not {"record", "delivery"} & set(members) and {*records.text_fields} <= {*members}
-    RecordTemplate({name: name for name in members} | {f"x.{name}": f"delivery.{name}" for name in DELIVERY}, members)
+    RecordTemplate(
+        {name: name for name in members} | {f"x.{name}": f"delivery.{name}" for name in DELIVERY_FIELDS}, members
+    )

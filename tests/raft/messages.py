@@ -68,7 +68,8 @@ FORBIDDEN: dict[str, RaftMessage] = {
     "an entry of four parts": SENTENCES[2] | {"entries": ((b"\x00x", 12, 3, 0),)},
     "entries that are a map": SENTENCES[2] | {"entries": {"a": 1}},
     "a command too long": SENTENCES[2] | {"entries": ((bytes(wire.COMMAND_BYTES_MAX + 1), 12, 3),)},
-    "too many entries": SENTENCES[2] | {"entries": tuple((b"\x00", 12 + n, 3) for n in range(wire.ENTRIES_MAX + 1))},
+    "too many entries": SENTENCES[2]
+    | {"entries": tuple((b"\x00", 12 + n, 3) for n in range(wire.APPEND_ENTRIES_MAX + 1))},
 }
 
 

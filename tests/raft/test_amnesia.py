@@ -13,11 +13,11 @@ import pytest
 from chaos.simulation.network import Message
 from cluster.raft.driver import WITNESS_SYNC_SECONDS, NoQuorum, Role
 from cluster.raft.journal import Journal
-from cluster.raft.message_filter import ELECTIONS
+from cluster.raft.message_filter import ELECTION_MESSAGE_TYPES
 from cluster.raft.replica import RaftMember
 from cluster.raft.store_identities import PeerStores
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Family, KeyValueBatch
+from cluster.storage.kv import ColumnFamily, KeyValueBatch
 from tests.helpers.raft_group import APPLIED, CALM, QUICK, Cluster, OurHost
 
 CAUGHT_UP = "it is trusted again once it has caught up"
@@ -248,14 +248,14 @@ def test_an_older_state_does_not_bring_an_earlier_store_back(group: Cluster, loo
     host = [replaced, *group.others(replaced)][looks_back]
     host.kill()
     older = KeyValueBatch()
-    older.delete(Family.META, APPLIED)
-    older.delete_range(Family.HEAD, b"", b"\xff" * 9)
+    older.delete(ColumnFamily.META, APPLIED)
+    older.delete_range(ColumnFamily.HEAD, b"", b"\xff" * 9)
     host.kv.write(older, sync=True)
     group.isolate(host)
     host.start()
     group.run(0.5)
     assert host.alive
-    assert all(synced > 0 for _, synced in host.raft.local_hello().seen.values()), "it knows what they had stored"
+    assert all(synced > 0 for _, synced in host.raft.build_local_hello().seen.values()), "it knows what they had stored"
 
 
 def test_a_rejoining_node_confirms_no_read_and_gives_no_pre_vote(group: Cluster, leader: OurHost) -> None:
@@ -278,7 +278,7 @@ def test_a_rejoining_node_confirms_no_read_and_gives_no_pre_vote(group: Cluster,
         {"type": "request_vote", "term": term + 1, "last_log_index": 99, "last_log_term": term, "b": 10**6},
         {"type": "timeout_now", "term": term},
     ):
-        assert message["type"] in (*ELECTIONS, "ri")
+        assert message["type"] in (*ELECTION_MESSAGE_TYPES, "ri")
         wiped.raft.on_message(leader.name, message)
         wiped.raft.after_messages()
     assert not said
@@ -298,7 +298,7 @@ def test_a_rejoining_node_does_not_campaign(group: Cluster, leader: OurHost) -> 
     group.network.on_delivery = listen
     group.run(5.0)
     assert wiped.links == {other.name}
-    assert said and not said & ELECTIONS
+    assert said and not said & ELECTION_MESSAGE_TYPES
 
 
 # --- put back to an earlier state -------------------------------------------------------------------------------------
@@ -393,7 +393,7 @@ def test_a_restored_node_that_does_not_stop_is_disconnected(
     victim.start()
     group.run(3.0)
     assert victim.alive and not victim.links
-    refusal = leader.raft.on_hello(victim.name, victim.raft.local_hello())
+    refusal = leader.raft.on_hello(victim.name, victim.raft.build_local_hello())
     assert refusal is not None and "syncs old" in refusal
 
 
@@ -403,14 +403,14 @@ def test_an_outdated_greeting_of_a_restarted_node_is_only_repeated(group: Cluste
     peer.kill()
     peer.start()
     group.run_until(lambda: peer.name in leader.links)
-    outdated = peer.raft.local_hello()
+    outdated = peer.raft.build_local_hello()
     leader.propose(b"x")
     group.run_until(
         lambda: leader.raft._members.count_lost_batches(peer.name, outdated.incarnation, outdated.barrier_seq) > 0
     )
     refusal = leader.raft.on_hello(peer.name, outdated)
     assert refusal is not None and "must greet again" in refusal and "lost" not in refusal
-    assert leader.raft.on_hello(peer.name, peer.raft.local_hello()) is None
+    assert leader.raft.on_hello(peer.name, peer.raft.build_local_hello()) is None
     assert peer.alive and leader.raft._members.has_accepted_store(peer.name)
 
 

@@ -11,20 +11,20 @@ from cluster.raft import driver
 from cluster.raft.driver import CommitResult, Role
 from cluster.raft.interfaces import ProposalCallback
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Family, KeyValueBatch
+from cluster.storage.kv import ColumnFamily, KeyValueBatch
 from tests.helpers.raft_group import APPLIED, IDENTITY, QUICK, STAMP, Cluster, OurHost
 
 SECOND_US = 1_000_000
 
 
 def stamps_of(host: OurHost) -> list[int]:
-    return [STAMP.unpack_from(payload)[0] for _, payload in host.kv.iterate(Family.HEAD)]
+    return [STAMP.unpack_from(payload)[0] for _, payload in host.kv.iterate(ColumnFamily.HEAD)]
 
 
 def claim_applied(host: OurHost, index: int) -> None:
     """Change the state of a stopped node so that it claims to hold the entries up to `index`."""
     batch = KeyValueBatch()
-    batch.put(Family.META, APPLIED, index.to_bytes(8))
+    batch.put(ColumnFamily.META, APPLIED, index.to_bytes(8))
     host.kv.write(batch, sync=True)
 
 
@@ -133,7 +133,7 @@ def test_a_restart_applies_only_the_entries_missing_in_the_store(group: Cluster,
     follower = group.others(leader)[0]
     for _ in range(5):
         follower.kill()
-        applied = int.from_bytes(follower.kv.get(Family.META, APPLIED) or b"")
+        applied = int.from_bytes(follower.kv.get(ColumnFamily.META, APPLIED) or b"")
         assert applied > 0
         follower.start()
         group.run(0.001)
@@ -154,7 +154,7 @@ def test_a_long_replay_pauses_for_other_tasks() -> None:
         seen: list[int] = []
         group.loop.call_soon(lambda: seen.append(alone.machine.applied))
         group.run(0.0)
-        assert seen == [driver.REPLAY_ENTRIES]
+        assert seen == [driver.REPLAY_ENTRIES_PER_SLICE]
         alone.run(alone.raft.request_tick)  # somebody asks for a read meanwhile
         group.run_until(lambda: alone.machine.applied >= 200)
 
@@ -381,7 +381,7 @@ def test_peers_and_quorum_as_the_leader_sees_them(group: Cluster, leader: OurHos
 
 def test_a_hello_of_another_cluster_or_configuration_is_refused(group: Cluster) -> None:
     node = group.hosts["n0"].raft
-    hello = group.hosts["n1"].raft.local_hello()
+    hello = group.hosts["n1"].raft.build_local_hello()
     assert node.on_hello("n1", hello) is None
     for name, other in (("cluster_id", "x"), ("genesis_hash", "x"), ("config_epoch", 2), ("member_set_hash", "x")):
         refusal = node.on_hello("n1", replace(hello, **{name: other}))

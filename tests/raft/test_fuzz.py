@@ -12,8 +12,8 @@ from functools import partial
 import pytest
 
 from cluster.raft.driver import CommitResult
-from cluster.raft.journal import decode_meta
-from cluster.storage.kv import Family
+from cluster.raft.journal import decode_journal_meta
+from cluster.storage.kv import ColumnFamily
 from tests.helpers.raft_group import REJOINED, Cluster, OurHost
 
 
@@ -64,9 +64,9 @@ async def hand_over(leader: OurHost) -> None:
 
 
 def rejoining(host: OurHost) -> bool:
-    meta = host.kv.get(Family.META, b"raft")
+    meta = host.kv.get(ColumnFamily.META, b"raft")
     assert meta is not None
-    return decode_meta(meta).rejoining
+    return decode_journal_meta(meta).rejoining
 
 
 def accept(leader: OurHost | None) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.raft.driver import Timing
+from cluster.raft.driver import RaftTiming
 from cluster.runtime.exits import ExitCode
 from tests.helpers.raft_group import CALM, QUICK, Cluster, OurHost
 
@@ -121,7 +121,7 @@ def test_a_log_that_was_never_compared_is_not_committed() -> None:
 @pytest.mark.parametrize("steps", [0, 400], ids=["with a complete log", "behind"])
 def test_a_node_that_cannot_hear_the_leader_does_not_depose_it(steps: int) -> None:
     """One node gets no messages from any leader, but all others get its messages."""
-    with Cluster(7, timing=Timing(election_min=0.4, election_max=1.4)) as group:
+    with Cluster(7, timing=RaftTiming(election_min=0.4, election_max=1.4)) as group:
         leader = group.elected()
         deaf = group.others(leader)[0]
         group.run(2.0)

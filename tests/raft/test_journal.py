@@ -10,11 +10,11 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from cluster.raft import journal as under_test
-from cluster.raft.journal import SLICE_BYTES, SLICE_ENTRIES, Journal, RaftEntry
+from cluster.raft.journal import SLICE_BYTES_MAX, SLICE_ENTRIES_MAX, Journal, RaftEntry
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode, FatalExit
 from cluster.runtime.randomness import SeededEntropy
-from cluster.storage.kv import Delete, Family, KeyValueBatch, MemoryKeyValue, Put
+from cluster.storage.kv import ColumnFamily, Delete, KeyValueBatch, MemoryKeyValue, Put
 from cluster.storage.sync_marker import MemoryWitness, SyncMark
 from swoosh.errors import CorruptDataError
 from tests.helpers.store_history import overwrite
@@ -129,10 +129,10 @@ def older(disk: Disk) -> None:
 
 def without_an_entry(disk: Disk) -> None:
     filled(5, disk)
-    overwrite(disk.kv, Delete(Family.LOG, (3).to_bytes(8)))
+    overwrite(disk.kv, Delete(ColumnFamily.LOG, (3).to_bytes(8)))
 
 
-def flipped(family: Family) -> Callable[[Disk], None]:
+def flipped(family: ColumnFamily) -> Callable[[Disk], None]:
     def flip(disk: Disk) -> None:
         filled(5, disk)
         key, value = next(disk.kv.iterate(family))
@@ -143,8 +143,8 @@ def flipped(family: Family) -> Callable[[Disk], None]:
 
 REFUSED: dict[str, Callable[[Disk], None]] = {
     "behind its witness": older,
-    "a flipped bit in term and vote": flipped(Family.META),
-    "a flipped bit in an entry": flipped(Family.LOG),
+    "a flipped bit in term and vote": flipped(ColumnFamily.META),
+    "a flipped bit in an entry": flipped(ColumnFamily.LOG),
     "a missing entry": without_an_entry,
     "no term and vote": lambda disk: setattr(disk, "kv", MemoryKeyValue()),
 }
@@ -186,12 +186,12 @@ def test_an_entry_must_continue_the_log(index: int, term: int) -> None:
 
 def test_slices_are_bounded_and_hold_at_least_two_entries() -> None:
     journal = Disk().open(memory_entries=1 << 14)
-    for index in range(1, 2 * SLICE_ENTRIES):
+    for index in range(1, 2 * SLICE_ENTRIES_MAX):
         journal.add(b"\0", index, 1)
-    assert len(journal[0:]) == SLICE_ENTRIES
+    assert len(journal[0:]) == SLICE_ENTRIES_MAX
     large = Disk().open()
     for index in range(1, 6):
-        large.add(b"\0" + bytes(SLICE_BYTES), index, 1)
+        large.add(b"\0" + bytes(SLICE_BYTES_MAX), index, 1)
     assert [index for _, index, _ in large[1:]] == [2, 3]
     assert [index for _, index, _ in large[4:]] == [5]
     assert large[5:] == []
@@ -200,7 +200,7 @@ def test_slices_are_bounded_and_hold_at_least_two_entries() -> None:
 def test_a_slice_reads_no_more_than_it_returns(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     journal, read, decode = disk.open(), list[int](), under_test._decode_entry
     for index in range(1, 100):
-        journal.add(bytes(SLICE_BYTES // 4), index, 1)
+        journal.add(bytes(SLICE_BYTES_MAX // 4), index, 1)
     journal.barrier()
 
     def counted(key: bytes, row: bytes) -> RaftEntry:
@@ -212,7 +212,7 @@ def test_a_slice_reads_no_more_than_it_returns(disk: Disk, monkeypatch: pytest.M
 
 
 def test_memory_is_bounded_in_bytes_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cluster.raft.journal.MEMORY_BYTES", 10)
+    monkeypatch.setattr("cluster.raft.journal.CACHED_ENTRY_BYTES_MAX", 10)
     journal = filled(8)
     assert 0 < sum(len(command) for command, _, _ in journal._tail) <= 10
     assert entries_of(journal) == [(b"\0%d" % index, index, 1) for index in range(1, 9)]
@@ -317,10 +317,10 @@ def test_the_size_of_the_log_follows_every_change(disk: Disk) -> None:
     journal.add(b"\0" + bytes(100), 35, 2)
     journal.barrier()
     assert journal.size == sum(len(command) for command, _, _ in entries_of(journal)) == disk.open().size
-    assert journal.first_index_within_size(101) == 35
-    assert journal.first_index_within_size(0) == 35, "the last entry stays in any case"
-    assert journal.first_index_within_size(101 + 2 * 3) == 33
-    assert journal.first_index_within_size(1 << 30) == 11
+    assert journal.find_first_index_within_size(101) == 35
+    assert journal.find_first_index_within_size(0) == 35, "the last entry stays in any case"
+    assert journal.find_first_index_within_size(101 + 2 * 3) == 33
+    assert journal.find_first_index_within_size(1 << 30) == 11
 
 
 # --- a store that came from a peer ------------------------------------------------------------------------------------
@@ -332,18 +332,18 @@ def checkpoint(last: int, *, term: int = 1, vote: str = "n1") -> MemoryKeyValue:
     journal = filled(last, disk)
     journal.setCurrentTerm(9, vote)
     batch = KeyValueBatch()
-    batch.put(Family.META, b"applied", b"position")
-    batch.put(Family.META, b"of the peer", b"x")
-    batch.put(Family.HEAD, b"p", b"state")
-    batch.put(Family.REJECTION, bytes(8), b"theirs")
-    batch.put(Family.SNAPSHOT, bytes(8), b"theirs")
+    batch.put(ColumnFamily.META, b"applied", b"position")
+    batch.put(ColumnFamily.META, b"of the peer", b"x")
+    batch.put(ColumnFamily.HEAD, b"p", b"state")
+    batch.put(ColumnFamily.REJECTION, bytes(8), b"theirs")
+    batch.put(ColumnFamily.SNAPSHOT, bytes(8), b"theirs")
     disk.kv.write(batch, sync=True)
     return disk.kv
 
 
 def moved(journal: Journal, index: int, *, from_last: int | None = None) -> Journal:
     kv = checkpoint(from_last or index)
-    journal.move_into(kv, index, 1)
+    journal.move_into_checkpoint(kv, index, 1)
     return Journal.open_read_only(kv, journal._witness, cluster_id="c", node="n0")
 
 
@@ -358,17 +358,17 @@ def test_a_node_keeps_its_own_term_and_vote_when_it_installs_a_checkpoint(disk: 
     assert after.commit == 40
     assert entries_of(after) == [(b"\0%d" % index, index, 1) for index in (39, 40)]
     kv = after._kv
-    assert kv.get(Family.META, b"of the peer") is None
-    assert kv.get(Family.META, b"of this node") == b"y"
-    assert kv.get(Family.META, b"applied") == b"position"
-    assert kv.get(Family.HEAD, b"p") == b"state"
-    assert not list(kv.iterate(Family.REJECTION))
-    assert not list(kv.iterate(Family.SNAPSHOT))
+    assert kv.get(ColumnFamily.META, b"of the peer") is None
+    assert kv.get(ColumnFamily.META, b"of this node") == b"y"
+    assert kv.get(ColumnFamily.META, b"applied") == b"position"
+    assert kv.get(ColumnFamily.HEAD, b"p") == b"state"
+    assert not list(kv.iterate(ColumnFamily.REJECTION))
+    assert not list(kv.iterate(ColumnFamily.SNAPSHOT))
 
 
 def _own_note() -> KeyValueBatch:
     batch = KeyValueBatch()
-    batch.put(Family.META, b"of this node", b"y")
+    batch.put(ColumnFamily.META, b"of this node", b"y")
     return batch
 
 
@@ -384,7 +384,7 @@ def test_a_newer_term_of_a_checkpoint_is_adopted_without_its_vote(disk: Disk) ->
     theirs.add(b"\0b", 2, 7)
     theirs.barrier()
     journal = disk.open()
-    journal.move_into(kv.kv, 2, 7)
+    journal.move_into_checkpoint(kv.kv, 2, 7)
     after = Journal.open_read_only(kv.kv, disk.witness, cluster_id="c", node="n0")
     assert (after.getCurrentTerm(), after.getVotedForNodeId()) == (7, None)
 
@@ -420,7 +420,7 @@ def test_a_checkpoint_without_its_last_entry_is_refused() -> None:
 
 def test_a_checkpoint_can_be_installed_again() -> None:
     journal, kv = filled(50), checkpoint(40)
-    journal.move_into(kv, 40, 1)
-    once = {family: list(kv.iterate(family)) for family in Family}
-    journal.move_into(kv, 40, 1)
-    assert {family: list(kv.iterate(family)) for family in Family} == once
+    journal.move_into_checkpoint(kv, 40, 1)
+    once = {family: list(kv.iterate(family)) for family in ColumnFamily}
+    journal.move_into_checkpoint(kv, 40, 1)
+    assert {family: list(kv.iterate(family)) for family in ColumnFamily} == once

@@ -111,7 +111,7 @@ async def test_a_connection_attempt_without_an_answer_is_aborted(arrive: Arrive)
         n3.transport._addresses["n1"] = mute.getsockname()
         attempt = asyncio.create_task(n3.transport._connect("n1", PeerConnection(n3.transport, dialled="n1")))
         await asyncio.sleep(0)  # the attempt is under way
-        clock.advance(transport.CONNECT_SECONDS)
+        clock.advance(transport.CONNECT_TIMEOUT_SECONDS)
         assert await attempt == f"127.0.0.1:{mute.getsockname()[1]} did not answer within 2.0 s"
 
 
@@ -153,7 +153,9 @@ async def test_messages_arrive_once_in_order_both_ways(arrive: Arrive) -> None:
 
 async def test_each_read_that_delivers_is_followed_by_one_note(arrive: Arrive, papers: Papers) -> None:
     n1, member = await greeted(arrive, papers)
-    member.say(wire.encode(ri(1)), wire.encode({"type": "ping"}), wire.encode(ri(2)))
+    member.say(
+        wire.encode_message_frame(ri(1)), wire.encode_message_frame({"type": "ping"}), wire.encode_message_frame(ri(2))
+    )
     await n1.notes.until_seen("read")
     assert n1.notes.seen[1:] == [("message", "n2", ri(1)), ("message", "n2", ri(2)), ("read",)]
     await member.leave()
@@ -211,7 +213,7 @@ def in_memory() -> tuple[PeerTransport, Notes]:
 def connected(owner: PeerTransport, node: str) -> PeerConnection:
     link = PeerConnection(owner, dialled=None)
     link.connection_made(Wire(node))
-    link.data_received(wire.encode_hello(hello(node)) + wire.encode({"type": "welcome"}))
+    link.data_received(wire.encode_hello(hello(node)) + wire.encode_message_frame({"type": "welcome"}))
     return link
 
 
@@ -220,7 +222,7 @@ async def test_a_link_reset_by_the_receiver_delivers_no_more_messages() -> None:
     notes.on_each = lambda message: owner.reset("n2")
     await owner.start()
     link = connected(owner, "n2")
-    link.data_received(wire.encode(ri(1)) + wire.encode(ri(2)))
+    link.data_received(wire.encode_message_frame(ri(1)) + wire.encode_message_frame(ri(2)))
     assert notes.seen == [("connected", "n2"), ("message", "n2", ri(1)), ("read",)]
 
 
@@ -242,8 +244,8 @@ async def interleave(steps: list[tuple[str, int, int]]) -> None:
     streams = []
     made = []
     for number in range(4):
-        words = [wire.encode_hello(hello("n2")), wire.encode({"type": "welcome"})]
-        words += [wire.encode({"type": "ri", "id": each, "t": number}) for each in range(10)]
+        words = [wire.encode_hello(hello("n2")), wire.encode_message_frame({"type": "welcome"})]
+        words += [wire.encode_message_frame({"type": "ri", "id": each, "t": number}) for each in range(10)]
         streams.append(b"".join(words))
         made.append(PeerConnection(owner, dialled=None))
         made[-1].connection_made(Wire("n2"))
@@ -348,7 +350,7 @@ async def test_disk_work_does_not_wait_for_the_name_of_a_member(
 async def test_links_are_redialled_after_100_to_1000_ms(arrive: Arrive) -> None:
     n3 = await arrive("n3")
     for failures, longest in [(0, 0.2), (1, 0.4), (2, 0.8), (3, 1.0), (1000, 1.0)]:
-        delays = [n3.transport._redial_delay(failures) for _ in range(200)]
+        delays = [n3.transport._compute_redial_delay_seconds(failures) for _ in range(200)]
         assert 0.1 <= min(delays) < max(delays) <= longest
         assert max(delays) > 0.8 * longest
 
@@ -358,10 +360,10 @@ async def test_a_silent_link_ends_and_messages_keep_it_open(arrive: Arrive, pape
     n1, member = await greeted(arrive, papers, clock=clock)
     for number in range(8):
         clock.advance(transport.IDLE_CHECK_SECONDS)
-        member.say(wire.encode({"type": "ping"}), wire.encode(ri(number)))
+        member.say(wire.encode_message_frame({"type": "ping"}), wire.encode_message_frame(ri(number)))
         await n1.notes.until_seen("message", "n2", ri(number))
     assert n1.transport.peers()["n2"] == (True, 4.0)
-    clock.advance(transport.IDLE_SECONDS)
+    clock.advance(transport.LINK_IDLE_TIMEOUT_SECONDS)
     await member.shown_out()
     await n1.notes.until_seen("disconnected", "n2")
 
@@ -372,9 +374,9 @@ async def test_a_member_that_sends_no_hello_is_disconnected(arrive: Arrive, pape
     await n1.transport.start()
     member = await Impostor.dial(n1.port.port, tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL))
     await member.reader.readexactly(4)  # n1 greets first, so its link exists
-    clock.advance(transport.IDLE_SECONDS / 2)
+    clock.advance(transport.LINK_IDLE_TIMEOUT_SECONDS / 2)
     member.say(b"\x00")  # a trickle of bytes is not a hello
-    clock.advance(transport.IDLE_SECONDS / 2)
+    clock.advance(transport.LINK_IDLE_TIMEOUT_SECONDS / 2)
     await member.shown_out()
     assert n1.notes.seen == []
 
@@ -410,6 +412,6 @@ async def test_an_exception_in_the_receiver_ends_the_process() -> None:
     await owner.start()
     link = connected(owner, "n2")
     with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
-        link.data_received(wire.encode(ri(5)) + wire.encode(ri(6)))
+        link.data_received(wire.encode_message_frame(ri(5)) + wire.encode_message_frame(ri(6)))
     assert (stop.value.code, stop.value.facts["error"]) == (exits.ExitCode.BUG, "KeyError(5)")
     assert notes.seen == [("connected", "n2")], "the second message must not follow a half-handled first"

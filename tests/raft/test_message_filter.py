@@ -353,5 +353,5 @@ def test_the_library_cannot_forward_a_command(group: Cluster, follower: OurHost)
 def test_every_send_of_the_core_passes_the_guard(group: Cluster, follower: OurHost) -> None:
     with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit):
         follower.transport.send(
-            follower.raft._core.library_node(group.elected().name), {"type": "apply_command_response"}
+            follower.raft._core.get_library_node(group.elected().name), {"type": "apply_command_response"}
         )

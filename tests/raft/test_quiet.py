@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.raft.driver import Timing
+from cluster.raft.driver import RaftTiming
 from tests.helpers.raft_group import QUICK, Cluster, OurHost
 
 
@@ -34,7 +34,9 @@ def test_a_quiet_leader_that_dies_is_replaced_as_soon_as_a_busy_one() -> None:
 
 
 def test_three_heartbeats_fit_into_every_election_timeout() -> None:
-    assert 3 * Timing().quiet_heartbeat <= Timing().election_min
-    assert Timing(election_min=3.0).quiet_heartbeat == Timing().quiet_heartbeat, "others may still have the default"
-    assert Timing(heartbeat=0.9, election_min=3.0).quiet_heartbeat == 0.9
-    assert Timing(heartbeat=0.01, election_min=0.06).quiet_heartbeat == 0.02
+    assert 3 * RaftTiming().quiet_heartbeat <= RaftTiming().election_min
+    assert RaftTiming(election_min=3.0).quiet_heartbeat == RaftTiming().quiet_heartbeat, (
+        "others may still have the default"
+    )
+    assert RaftTiming(heartbeat=0.9, election_min=3.0).quiet_heartbeat == 0.9
+    assert RaftTiming(heartbeat=0.01, election_min=0.06).quiet_heartbeat == 0.02

@@ -10,7 +10,7 @@ import pytest
 
 from cluster.raft import journal
 from cluster.raft.driver import NoQuorum, NotLeader
-from cluster.raft.replica import Timing
+from cluster.raft.replica import RaftTiming
 from tests.helpers.raft_group import Cluster, OurHost
 
 
@@ -38,7 +38,7 @@ def test_a_read_on_a_follower_sees_everything_the_leader_acknowledged(
         group.run_until(lambda number=number: b"w%d" % number in group.acknowledged())  # type: ignore[misc]
         began = reader.clock.monotonic()
         group.wait(reader.raft.reads.catch_up(soon(reader)))
-        assert reader.clock.monotonic() - began < Timing().heartbeat / 2, "it need not wait for a heartbeat"
+        assert reader.clock.monotonic() - began < RaftTiming().heartbeat / 2, "it need not wait for a heartbeat"
         assert reader.state()[-1] == b"w%d" % number
 
 
@@ -186,7 +186,7 @@ def test_a_group_of_one_confirms_itself() -> None:
 def test_a_confirmed_read_waits_until_the_leader_has_applied_its_index(monkeypatch: pytest.MonkeyPatch) -> None:
     """One tick applies only a limited number of entries (here two), so the commit index may be ahead of the state. A
     group of one confirms its reads in the same tick, before most committed entries are applied."""
-    monkeypatch.setattr(journal, "SLICE_ENTRIES", 2)
+    monkeypatch.setattr(journal, "SLICE_ENTRIES_MAX", 2)
     with Cluster(13, nodes=1) as group:
         alone = group.settled()
         for number in range(8):

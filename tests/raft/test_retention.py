@@ -10,7 +10,7 @@ import pytest
 
 from cluster.raft import retention
 from cluster.raft.journal import Journal
-from cluster.raft.retention import BEHIND_SECONDS, LogLimits, LogRetention
+from cluster.raft.retention import BEHIND_NOTICE_INTERVAL_SECONDS, LogLimits, LogRetention
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.storage.kv import MemoryKeyValue
@@ -100,9 +100,9 @@ def test_a_lease_keeps_the_log_until_its_peer_has_caught_up() -> None:
     desk.retention.on_installing("n2", {"t": 5, "index": 60})
     assert desk.cut() == 60
     desk.matched["n2"] = 59
-    assert desk.retention.leases() == {"n2": 60}
+    assert desk.retention.list_active_leases() == {"n2": 60}
     desk.matched["n2"] = 60
-    assert desk.retention.leases() == {}
+    assert desk.retention.list_active_leases() == {}
     assert desk.cut() == LAST - 9
 
 
@@ -111,7 +111,7 @@ def test_only_the_leader_of_the_term_grants_a_lease() -> None:
     desk.retention.on_installing("n2", {"t": 4, "index": 60})
     desk.leads = False
     desk.retention.on_installing("n2", {"t": 5, "index": 60})
-    assert desk.retention.leases() == {}
+    assert desk.retention.list_active_leases() == {}
 
 
 def test_a_lease_expires_even_if_it_is_requested_again(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -121,7 +121,7 @@ def test_a_lease_expires_even_if_it_is_requested_again(monkeypatch: pytest.Monke
     desk.clock.advance(9.0)
     desk.retention.on_installing("n2", {"t": 5, "index": 60})
     desk.clock.advance(1.0)
-    assert desk.retention.leases() == {}
+    assert desk.retention.list_active_leases() == {}
 
 
 def test_an_expired_lease_does_not_come_back(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -132,14 +132,14 @@ def test_an_expired_lease_does_not_come_back(monkeypatch: pytest.MonkeyPatch) ->
     desk.clock.advance(10)
     assert desk.cut() == LAST - 9
     desk.retention.on_installing("n2", {"t": 5, "index": 60})
-    assert desk.retention.leases() == {}, "the entries that it would keep are gone"
+    assert desk.retention.list_active_leases() == {}, "the entries that it would keep are gone"
 
 
 def test_a_lease_ends_when_it_costs_too_much_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     desk = Desk()
     desk.retention.on_installing("n2", {"t": 5, "index": 60})
-    monkeypatch.setattr(retention, "LEASE_BYTES", 20 * SIZE)
-    assert desk.retention.leases() == {}
+    monkeypatch.setattr(retention, "LEASED_LOG_BYTES_MAX", 20 * SIZE)
+    assert desk.retention.list_active_leases() == {}
 
 
 def test_a_peer_is_told_once_a_second_that_it_is_behind() -> None:
@@ -148,7 +148,7 @@ def test_a_peer_is_told_once_a_second_that_it_is_behind() -> None:
     for _ in range(5):
         desk.retention.notify_behind("n2")
     assert desk.sent == [("n2", {"type": "behind", "t": 5, "first": LAST - 9, "first_term": 2})]
-    desk.clock.advance(BEHIND_SECONDS)
+    desk.clock.advance(BEHIND_NOTICE_INTERVAL_SECONDS)
     desk.retention.notify_behind("n2")
     assert len(desk.sent) == 2
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from cluster.raft.skew import FRESH_SECONDS, ClockSkew
+from cluster.raft.skew import CLOCK_SAMPLE_VALID_SECONDS, ClockSkewMonitor
 from cluster.runtime.clock import ManualClock
 
 LIMIT_US = 500_000
@@ -19,7 +19,7 @@ class Asker:
         self.clock = ManualClock()
         self.asked: list[dict[str, Any]] = []
         self.peers = [f"n{number}" for number in range(len(ahead_us))]
-        self.skew = ClockSkew(peers=self.peers, send_raw=self.send, clock=self.clock, limit_us=LIMIT_US)
+        self.skew = ClockSkewMonitor(peers=self.peers, send_raw=self.send, clock=self.clock, limit_us=LIMIT_US)
         for peer, ahead in zip(self.peers, ahead_us, strict=True):
             self.ask(peer, ahead)
 
@@ -52,7 +52,7 @@ class Asker:
 )
 def test_the_skew_is_measured_from_the_nearest_median_clock(others: tuple[int, ...], from_median: int) -> None:
     skew = Asker(*others).skew
-    assert skew.offset_from_median_us() == from_median
+    assert skew.compute_own_offset_us() == from_median
     assert skew.is_own_clock_off() is (abs(from_median) > LIMIT_US)
 
 
@@ -64,7 +64,7 @@ def test_a_slow_answer_does_not_make_a_good_clock_look_wrong(there: float, back:
         asker.ask(peer, 0, there=there, back=back)
         assert not asker.skew.is_own_clock_off()
         assert not asker.skew.is_peer_clock_off(peer)
-    assert asker.skew.offset_from_median_us() == 0
+    assert asker.skew.compute_own_offset_us() == 0
 
 
 def test_a_slow_answer_does_not_hide_a_clock_that_is_an_hour_off() -> None:
@@ -77,7 +77,7 @@ def test_a_slow_answer_does_not_hide_a_clock_that_is_an_hour_off() -> None:
 def test_samples_expire_and_are_removed_with_their_link() -> None:
     asker = Asker(0, 0)
     assert asker.skew.has_majority_samples()
-    asker.clock.advance(FRESH_SECONDS + 0.1)
+    asker.clock.advance(CLOCK_SAMPLE_VALID_SECONDS + 0.1)
     assert not asker.skew.has_majority_samples()
     asker.ask("n0", 0)
     assert asker.skew.has_majority_samples(), "one of two peers and the node itself are a majority"

@@ -15,7 +15,7 @@ import pytest
 from cluster.raft import slow_disk
 from cluster.raft.driver import CommitResult, Role
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from tests.helpers.raft_group import APPLIED, QUICK, Cluster, OurHost
 
 
@@ -220,13 +220,13 @@ def test_a_hello_counts_only_batches_that_are_on_disk(group: Cluster, leader: Ou
     """If a power cut removed a reported batch, this node would look as if its disk had been restored to an older
     state."""
     slow = group.others(leader)[0]
-    before = slow.raft.local_hello().barrier_seq
+    before = slow.raft.build_local_hello().barrier_seq
     slow.sync_seconds = once(0.4)
     leader.propose(b"a")
     group.run_until(lambda: slow.raft.stalled_s is not None)
-    assert slow.raft.local_hello().barrier_seq == before
+    assert slow.raft.build_local_hello().barrier_seq == before
     group.run(0.5)
-    assert slow.raft.local_hello().barrier_seq > before
+    assert slow.raft.build_local_hello().barrier_seq > before
 
 
 # --- the end ----------------------------------------------------------------------------------------------------------
@@ -249,7 +249,7 @@ def test_a_failed_sync_is_never_tried_again(group: Cluster, leader: OurHost, sec
     assert leader.stopped is not None and leader.stopped.code is ExitCode.DISK
     assert syncs == 1
     assert b"w" not in group.acknowledged()
-    assert int.from_bytes(leader.kv.durable.last_key(Family.LOG) or b"") == durable
+    assert int.from_bytes(leader.kv.durable.last_key(ColumnFamily.LOG) or b"") == durable
     successor = group.settled()
     successor.propose(b"x")
     group.run_until(lambda: b"x" in group.acknowledged())
@@ -263,8 +263,8 @@ def test_a_node_starts_normally_on_a_slow_disk(group: Cluster, leader: OurHost) 
         group.run(0.01)
     group.run(1.0)
     slow.kill()
-    slow.kv._live.values[Family.META].pop(APPLIED)  # so that it applies everything again
-    slow.kv._disk.values[Family.META].pop(APPLIED, None)
+    slow.kv._live.values[ColumnFamily.META].pop(APPLIED)  # so that it applies everything again
+    slow.kv._disk.values[ColumnFamily.META].pop(APPLIED, None)
     slow.sync_seconds = once(0.5)
     slow.start()
     group.run(1.0)

@@ -79,7 +79,7 @@ CONTEXTS: dict[str, Callable[[Papers, Path], ssl.SSLContext]] = {
 @pytest.mark.parametrize("who", CONTEXTS)
 async def test_a_stranger_is_refused(n1: Member, papers: Papers, tmp_path: Path, who: str) -> None:
     stranger = await Impostor.dial(n1.port.port, CONTEXTS[who](papers, tmp_path))
-    stranger.say(wire.encode_hello(hello("n2")), wire.encode({"type": "welcome"}))
+    stranger.say(wire.encode_hello(hello("n2")), wire.encode_message_frame({"type": "welcome"}))
     await stranger.shown_out()
     assert n1.notes.seen == []
 
@@ -89,7 +89,7 @@ async def test_a_member_that_should_wait_for_a_call_may_not_dial(arrive: Arrive,
     await n2.transport.start()
     context = tls.create_client_context(papers.nodes["n1"], tls.RAFT_ALPN_PROTOCOL)
     smaller = await Impostor.dial(n2.port.port, context, server=f"n2.{CLUSTER}")
-    smaller.say(wire.encode_hello(hello("n1")), wire.encode({"type": "welcome"}))
+    smaller.say(wire.encode_hello(hello("n1")), wire.encode_message_frame({"type": "welcome"}))
     await smaller.shown_out()
     assert n2.notes.seen == []
     assert n2.transport.refused == {LinkRefusal.CERTIFICATE: 1}
@@ -113,7 +113,7 @@ async def test_a_refused_hello_writes_one_line_to_the_log(n1: Member, papers: Pa
     ]
 
 
-WELCOME, MESSAGE = wire.encode({"type": "welcome"}), wire.encode(SENTENCES[0])
+WELCOME, MESSAGE = wire.encode_message_frame({"type": "welcome"}), wire.encode_message_frame(SENTENCES[0])
 FIRST_WORDS = {
     "a message before the hello": (MESSAGE, LinkRefusal.HELLO),
     "a welcome before the hello": (WELCOME, LinkRefusal.HELLO),

@@ -22,12 +22,12 @@ def name_of(sentence: RaftMessage) -> str:
 
 @pytest.mark.parametrize("sentence", SENTENCES, ids=name_of)
 def test_every_message_is_decoded_as_it_was_encoded(sentence: RaftMessage) -> None:
-    (frame,) = feed(wire.encode(sentence), limit=wire.FRAME_BYTES_MAX)
-    assert wire.decode(frame) == sentence
+    (frame,) = feed(wire.encode_message_frame(sentence), limit=wire.FRAME_BYTES_MAX)
+    assert wire.decode_message_frame(frame) == sentence
 
 
 def test_there_is_an_example_of_every_message() -> None:
-    assert {said["type"] for said in SENTENCES} == wire.MESSAGES.keys()
+    assert {said["type"] for said in SENTENCES} == wire.MESSAGE_LAYOUTS.keys()
 
 
 @pytest.mark.parametrize("message", FORBIDDEN.values(), ids=FORBIDDEN.keys())
@@ -35,16 +35,16 @@ def test_forbidden_messages_are_refused(message: RaftMessage) -> None:
     with pytest.raises(WireError):
         wire.check_message(message)
     with pytest.raises(WireError):
-        wire.decode(document(message))
+        wire.decode_message_frame(document(message))
 
 
 def test_the_largest_append_the_library_builds_fits_one_frame() -> None:
     # It closes a batch with the first entry that reaches 1 MiB in all.
     commands = [bytes(wire.COMMAND_BYTES_MAX - 1)] * 2 + [b"\x00"] * 1 + [bytes(wire.COMMAND_BYTES_MAX)]
     entries = tuple((command, 12 + n, 3) for n, command in enumerate(commands))
-    frame = wire.encode(SENTENCES[2] | {"entries": entries})
+    frame = wire.encode_message_frame(SENTENCES[2] | {"entries": entries})
     assert len(frame) < wire.FRAME_BYTES_MAX
-    assert wire.decode(frame[4:])["entries"] == entries
+    assert wire.decode_message_frame(frame[4:])["entries"] == entries
 
 
 def test_a_refusal_names_type_key_and_rule_and_shortens_the_value() -> None:
@@ -81,7 +81,7 @@ def passes_or_is_refused(judge: Any, subject: Any) -> None:
         message = judge(subject)
     except WireError:
         return
-    assert message["type"] in wire.MESSAGES
+    assert message["type"] in wire.MESSAGE_LAYOUTS
     assert wire.check_message(message) is message
 
 
@@ -118,7 +118,7 @@ def test_check_survives_any_entries(entries: list[tuple[object, object, object]]
 @example(b"\x82\xa4type\xa4ping\xa4type\xa4ping")
 @example(b"\x81\xa4type\xa2\xff\xff")
 def test_decode_survives_any_bytes(noise: bytes) -> None:
-    passes_or_is_refused(wire.decode, noise)
+    passes_or_is_refused(wire.decode_message_frame, noise)
     with pytest.raises(WireError):
         wire.decode_hello(noise)
 
@@ -127,7 +127,7 @@ def test_headers_that_announce_gigabytes_reserve_no_memory() -> None:
     claims = b"\xdd\x00\x10\x00\x00" * 20 + bytes(1 << 20)
     tracemalloc.start()
     with pytest.raises(WireError):
-        wire.decode(claims)
+        wire.decode_message_frame(claims)
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert peak < 4 << 20
@@ -135,7 +135,7 @@ def test_headers_that_announce_gigabytes_reserve_no_memory() -> None:
 
 def test_a_key_given_twice_is_refused() -> None:
     with pytest.raises(WireError, match="twice"):
-        wire.decode(b"\x82\xa4type\xa4ping\xa4type\xa4ping")
+        wire.decode_message_frame(b"\x82\xa4type\xa4ping\xa4type\xa4ping")
 
 
 # --- the hello --------------------------------------------------------------------------------------------------------
@@ -214,4 +214,4 @@ def test_a_frame_above_the_limit_is_refused_at_its_header() -> None:
 def test_a_frame_that_the_peer_would_refuse_is_not_sent() -> None:
     entries = tuple((bytes(wire.COMMAND_BYTES_MAX), 12 + n, 3) for n in range(9))
     with pytest.raises(WireError, match="at most"):
-        wire.encode(SENTENCES[2] | {"entries": entries})
+        wire.encode_message_frame(SENTENCES[2] | {"entries": entries})

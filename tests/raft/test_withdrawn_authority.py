@@ -23,9 +23,9 @@ def test_the_consensus_link_is_made_anew(run, node, tmp_path):
         other, notes = "n2" if node == "n1" else "n1", members[node].notes
         await notes.until_seen("connected", other)
         link = members[node].transport._announced[other]
-        tls.renew_contexts(papers.nodes[node], papers.nodes[node], withdraws=False)
+        tls.renew_tls_contexts(papers.nodes[node], papers.nodes[node], withdraws=False)
         assert not link.closed
-        tls.renew_contexts(papers.nodes[node], papers.nodes[node], withdraws=True)
+        tls.renew_tls_contexts(papers.nodes[node], papers.nodes[node], withdraws=True)
         assert link.closed
         await notes.until_seen("connected", other, times=2)
         for each in members.values():
@@ -55,7 +55,7 @@ def test_a_request_under_way_ends(run, node, tmp_path):
         async with asyncio.timeout(DEADLINE_SECONDS):
             request = asyncio.create_task(peers.send("n1", "/", body()))
             await arrived.wait()
-            tls.renew_contexts(papers.nodes[node], papers.nodes[node], withdraws=True)
+            tls.renew_tls_contexts(papers.nodes[node], papers.nodes[node], withdraws=True)
             with pytest.raises(UnreachableError):
                 await request
         await peers.close()

@@ -11,7 +11,7 @@ import pytest
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.interfaces import ShellAccess
-from cluster.agents.mcp.install import plan_file_changes
+from cluster.agents.mcp.install import plan_mcp_install_changes
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptCause, AttemptRole
@@ -122,7 +122,7 @@ async def test_flags_of_the_user_choose_the_model_and_allow_more(name, model, wo
 
 async def test_it_leaves_no_files_of_its_own(name, model, workspace):
     """Also in a project that has settings for it."""
-    for change in plan_file_changes(workspace.folder, name, "true"):
+    for change in plan_mcp_install_changes(workspace.folder, name, "true"):
         change.path.parent.mkdir(exist_ok=True)
         change.path.write_text(change.text)
     (workspace.folder / f".{name}").mkdir(exist_ok=True)

@@ -40,9 +40,9 @@ def assert_verifies(node):
 
 def assert_has_board(node, answered):
     with opened(node) as kv:
-        project = Machine(packaged_chart(), stored.open_for_check(kv, packaged_chart()).cluster_id, Store(kv)).project(
-            "atlas"
-        )
+        project = Machine(
+            packaged_chart(), stored.open_store_for_check(kv, packaged_chart()).cluster_id, Store(kv)
+        ).project("atlas")
         assert project.state_hash == answered["state_hash"]
         board = as_project(project.regions).tasks
         assert json.loads(msgspec.json.encode(dict(board.entries))) == answered["tasks"]["Entries"]

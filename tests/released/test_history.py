@@ -30,6 +30,6 @@ def test_a_kept_history_leads_to_the_same_states(tmp_path: Path, entry: int) -> 
         unpack(archive, tmp_path)
     question = PastStateQuery(str(tmp_path / "history"), CLUSTER_ID, "apollo", LogMark(entry, 1 << 60))
     nothing = msgspec.msgpack.encode([])
-    found = earlier_state.answer_query(question, iter([nothing, nothing]), io.BytesIO(), packaged_chart())
+    found = earlier_state.reconstruct_past_state(question, iter([nothing, nothing]), io.BytesIO(), packaged_chart())
     assert isinstance(found, ReconstructedState), found
     assert state.decode_head_row(found.rows[0][1] or b"").state_hash == HASHES[entry]

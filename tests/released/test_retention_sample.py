@@ -25,5 +25,5 @@ def test_store_and_archive_are_the_whole_history_also_after_a_restore(sample, tm
     assert done.exit_code == 0 and "and 2 tasks" in done.stdout, done.output
     with opened(restored) as kv:
         store = Store(kv)
-        assert store.erased_at == store.erasure("erased").index
+        assert store.erased_at == store.read_erasure("erased").index
         assert [task.removed for task in store.project("atlas").regions.tasks.entries.values()] == [True, True]

@@ -65,7 +65,7 @@ def test_the_log_replays_to_the_hashes_of_its_time(sample: Sample) -> None:
     """The whole state at each index that was noted, and every project at the last."""
     answered, accepted = sample.answered, set[str]()
     with opened(sample.home / "node-1") as kv:
-        found = stored.open_for_check(kv, packaged_chart())
+        found = stored.open_store_for_check(kv, packaged_chart())
         source = MemorySource(genesis.initial_projects(found.genesis, found.chart), Position(0, 0, 0))
         machine = Machine(found.chart, found.cluster_id, source)
         for index, term, data in stored.read_log(kv, 1, answered["index"]):

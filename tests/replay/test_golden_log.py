@@ -60,7 +60,7 @@ def test_the_recorded_records_are_chains(version: Path) -> None:
         chains.setdefault(wal.decode_wal_record(line).project, []).append(line)
     assert {"@cluster", "atlas", "lyra"} <= set(chains)
     for chain in chains.values():
-        wal.check_chain(chain)
+        wal.check_record_chain(chain)
 
 
 def test_something_is_recorded() -> None:

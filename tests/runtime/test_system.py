@@ -14,7 +14,7 @@ from cluster.network.ports import is_port_in_use
 from cluster.runtime import durable, system
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import lower_thread_priority, raise_open_file_limit
-from cluster.storage.kv import Family, KeyValueBatch, RocksKeyValue
+from cluster.storage.kv import ColumnFamily, KeyValueBatch, RocksKeyValue
 from tests.helpers import macos
 
 
@@ -100,7 +100,7 @@ def test_on_macos_files_and_the_store_reach_the_drive(as_macos, tmp_path):
     assert synced == [(tmp_path / "file").stat().st_ino, tmp_path.stat().st_ino]
 
     store, batch = RocksKeyValue.create(tmp_path / "store"), KeyValueBatch()
-    batch.put(Family.META, b"key", b"value")
+    batch.put(ColumnFamily.META, b"key", b"value")
     synced.clear()
     store.write(batch, sync=False)
     assert not synced

@@ -166,15 +166,15 @@ def test_the_issuer_is_recognised_by_its_key_and_over_authorities_between(papers
     namesake = Papers(tmp_path / "namesake")
     trusted = papers.nodes["n1"].directory / "ca.crt"
     certificate = papers.nodes["n2"].certificate
-    certificates.check_issuer(certificate, trusted)
+    certificates.check_certificate_issuer(certificate, trusted)
     for foreign in (namesake.nodes["n2"].certificate, namesake.authority.certificate):
         with pytest.raises(ValueError, match="with another key"):
-            certificates.check_issuer(foreign, trusted)
+            certificates.check_certificate_issuer(foreign, trusted)
     both = tmp_path / "both.crt"
     both.write_bytes(namesake.authority.certificate + papers.authority.certificate)
-    certificates.check_issuer(certificate, both)
+    certificates.check_certificate_issuer(certificate, both)
     node = certificates.KeyPair(certificate, papers.nodes["n2"].key)
     below = certificates.issue_node_certificate(node, PeerName("n1", CLUSTER), **VALIDITY).certificate
-    certificates.check_issuer(below + certificate, trusted)
+    certificates.check_certificate_issuer(below + certificate, trusted)
     with pytest.raises(ValueError, match="with another key"):
-        certificates.check_issuer(below, trusted)
+        certificates.check_certificate_issuer(below, trusted)

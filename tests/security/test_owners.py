@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster.security import owners
-from cluster.security.secret_files import SecretError, Vault
+from cluster.security.secret_files import SecretError, SecretFileDecryptor
 from tests.helpers.terminal import swoosh
 from tests.helpers.users import NOBODY, as_ordinary_user, give_all, needs_root, public_directory
 
@@ -78,4 +78,4 @@ def test_a_closed_file_of_the_same_user_needs_another_mode(home: Path) -> None:
         sealed.write_bytes(b"")
         sealed.chmod(0)
         with pytest.raises(SecretError, match=f"{sealed}: Permission denied; .* chmod -R u.rwX '{home}'"):
-            Vault(home / "age.key").decrypt_file(sealed)
+            SecretFileDecryptor(home / "age.key").decrypt_file(sealed)

@@ -14,7 +14,7 @@ import pytest
 from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security import certificates, tls
 from cluster.security.renewal import NodeCertificateReloader, load_credentials_with_retry
-from cluster.security.tls import Credentials, PeerName
+from cluster.security.tls import NodeTlsCredentials, PeerName
 from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers
 from tests.helpers.tls_handshake import handshake
 
@@ -51,7 +51,7 @@ class Home:
         self.file.write_bytes(made.certificate)
         self.key = made.key
 
-    def load(self) -> Credentials:
+    def load(self) -> NodeTlsCredentials:
         return certificates.read_node_credentials(self.file.parent, self.key)
 
     def shown(self, server: ssl.SSLContext) -> bytes:

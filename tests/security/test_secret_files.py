@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.security import secret_files
-from cluster.security.secret_files import SecretError, SecretString, Vault, write_private_file
+from cluster.security.secret_files import SecretError, SecretFileDecryptor, SecretString, write_private_file
 from tests.helpers.full_disk import full_disk
 
 CANARY = b"canary-7f3a"
@@ -24,11 +24,11 @@ class Home:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        identity, self.recipient = secret_files.generate_identity()
-        elsewhere, self.offline = secret_files.generate_identity()
+        identity, self.recipient = secret_files.generate_age_identity()
+        elsewhere, self.offline = secret_files.generate_age_identity()
         write_private_file(path / "age.key", identity)
         write_private_file(path / "offline.key", elsewhere)
-        self.vault, self.kept = Vault(path / "age.key"), Vault(path / "offline.key")
+        self.vault, self.kept = SecretFileDecryptor(path / "age.key"), SecretFileDecryptor(path / "offline.key")
 
     def sealed(self, plain: bytes = CANARY, *recipients: str) -> Path:
         path = self.path / "token.age"
@@ -115,7 +115,7 @@ def test_an_identity_can_be_read_repeatedly_from_a_descriptor(home: Home) -> Non
     path = home.sealed()
     with (home.path / "age.key").open() as file:
         os.unlink(home.path / "age.key")
-        behind = Vault(Path(f"/dev/fd/{file.fileno()}"))
+        behind = SecretFileDecryptor(Path(f"/dev/fd/{file.fileno()}"))
         assert behind.decrypt_file(path) == behind.decrypt_file(path) == CANARY
 
 
@@ -165,5 +165,5 @@ def test_swoosh_can_open_files_sealed_by_age(home: Home, armor: list[str]) -> No
 @needs_age
 def test_an_identity_made_by_age_keygen_is_accepted(home: Home) -> None:
     subprocess.run(["age-keygen", "-o", home.path / "made.key"], check=True, capture_output=True)
-    made = Vault(home.path / "made.key")
-    assert made.decrypt_file(home.sealed(CANARY, made.read_recipient())) == CANARY
+    made = SecretFileDecryptor(home.path / "made.key")
+    assert made.decrypt_file(home.sealed(CANARY, made.read_public_recipient())) == CANARY

@@ -12,10 +12,10 @@ from chaos.simulation.members import plan as member_plan
 from chaos.simulation.members.run import MemberSimulation, run
 from chaos.simulation.plan import Plan
 from cluster.network.peer_calls import IncompatiblePeerError
-from cluster.node.catch_up import FETCH
-from cluster.node.forwarder import SUBMIT
+from cluster.node.catch_up import FETCH_ENTRIES_CALL
+from cluster.node.forwarder import SUBMIT_CALL
 from cluster.raft.driver import Role
-from cluster.raft.install import NEWEST
+from cluster.raft.install import NEWEST_SNAPSHOT_CALL
 from cluster.runtime.exits import ExitCode
 from swoosh.client import Accepted, Refused
 from swoosh.outcome import Unavailable
@@ -180,8 +180,10 @@ def test_a_removed_node_that_returns_learns_only_of_its_removal():
         assert "removed from the cluster" in s.node(gone).health.unready_reason
         assert (s.node(gone).raft.last_index, s.node(staying).raft.term) == (sealed_at, term)
         peers = PeerHttp(s.context, gone, s.context.clock)
-        assert [index for _, index, _ in s.wait(FETCH.send_to_peer(peers, "n3", sealed_at)).entries] == [sealed_at]
-        for call, question in ((SUBMIT, []), (NEWEST, None)):
+        assert [index for _, index, _ in s.wait(FETCH_ENTRIES_CALL.send_to_peer(peers, "n3", sealed_at)).entries] == [
+            sealed_at
+        ]
+        for call, question in ((SUBMIT_CALL, []), (NEWEST_SNAPSHOT_CALL, None)):
             with pytest.raises(IncompatiblePeerError, match="only members"):
                 s.wait(call.send_to_peer(peers, "n3", question))
         assert "used before" in str(s.begin([gone]))

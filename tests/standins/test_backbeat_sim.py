@@ -11,13 +11,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.providers import beats
-from cluster.providers.beats import PHASES, BarReport, BeatFrame
+from cluster.providers.beats import BEAT_PHASES, BarReport, BeatFrame
 from cluster.runtime.clock import ManualClock
 from cluster.standins.backbeat import (
     TEMPO_CHANGE_RATIO_MAX,
     BackbeatSimulationSettings,
     BeatPhase,
-    generate_phases,
+    generate_beat_phases,
     publish_beats,
     schedule_messages,
 )
@@ -41,13 +41,13 @@ SCORES = st.builds(
 
 
 def played(score: BackbeatSimulationSettings, beats_played: int = 30) -> list[BeatPhase]:
-    return list(islice(generate_phases(score, START_MS), beats_played * len(PHASES)))
+    return list(islice(generate_beat_phases(score, START_MS), beats_played * len(BEAT_PHASES)))
 
 
 @given(SCORES)
 def test_time_has_no_gaps_and_the_tempo_moves_by_a_tenth_at_most(score: BackbeatSimulationSettings) -> None:
     music = played(score)
-    assert [span.phase for span in music[:3]] == list(PHASES) and music[0].from_ms == START_MS
+    assert [span.phase for span in music[:3]] == list(BEAT_PHASES) and music[0].from_ms == START_MS
     for now, then in pairwise(music):
         assert now.to_ms == then.from_ms
         assert abs(then.tempo_bpm - now.tempo_bpm) <= now.tempo_bpm * TEMPO_CHANGE_RATIO_MAX + 1e-9
@@ -63,7 +63,7 @@ def test_messages_fit_the_schema_and_the_played_beats(score: BackbeatSimulationS
     sent = list(schedule_messages(score, music))
     assert [each.at_ms for each in sent] == sorted(each.at_ms for each in sent)
     for each in sent:
-        said = beats.decode(json.dumps(each.message).encode())
+        said = beats.decode_backbeat_message(json.dumps(each.message).encode())
         if isinstance(said, BeatFrame):
             span = truth[said.window_id, said.beat_index, said.phase]
             assert said.to_fact_body().deadline_at == span.to_ms and each.at_ms >= span.from_ms
@@ -103,8 +103,8 @@ async def test_beats_are_sent_in_time_and_claims_are_counted() -> None:
         clock.advance(0.1)
     await playing
     assert len(heard) == 9 and not broker.lines
-    said = [beats.decode(each.data) for each in broker.said]
-    assert [each.phase for each in said if isinstance(each, BeatFrame)] == list(PHASES) * 3
+    said = [beats.decode_backbeat_message(each.data) for each in broker.said]
+    assert [each.phase for each in said if isinstance(each, BeatFrame)] == list(BEAT_PHASES) * 3
     assert [each.agents_reporting for each in said if isinstance(each, BarReport)] == [1, 1]
     assert {each.subject for each in broker.said} == {"backbeat.lab.beat", "backbeat.lab.report"}
 
@@ -120,6 +120,6 @@ async def test_beats_are_lost_while_the_broker_is_down(capsys: pytest.CaptureFix
         if step == 10:
             broker.start()
     await playing
-    frames = [beats.decode(each.data) for each in broker.said]
+    frames = [beats.decode_backbeat_message(each.data) for each in broker.said]
     assert [each.beat_index for each in frames if isinstance(each, BeatFrame)] == [1, 1]
     assert "not sent" in capsys.readouterr().err

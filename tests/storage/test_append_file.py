@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from cluster.storage import append_file as under_test
-from cluster.storage.append_file import FileLines, LineAppender, MemoryLines
+from cluster.storage.append_file import FileLineAppender, LineAppender, MemoryLineAppender
 
 
 @pytest.fixture
@@ -26,12 +26,12 @@ def path(tmp_path: Path) -> Path:
 @pytest.mark.parametrize("torn", [b"half a li", b"x" * 200_000, b"\0\0\0"])
 async def test_an_incomplete_line_is_removed(path: Path, whole: bytes, torn: bytes) -> None:
     path.write_bytes(whole + torn)
-    await FileLines(path).append(b"two\n")
+    await FileLineAppender(path).append(b"two\n")
     assert path.read_bytes() == whole + b"two\n"
 
 
 async def test_a_file_may_be_moved_away_while_it_is_written_to(path: Path) -> None:
-    written = FileLines(path)
+    written = FileLineAppender(path)
     await written.append(b"one\n")
     path.rename(path.with_suffix(".1"))
     await written.append(b"two\n")
@@ -39,7 +39,7 @@ async def test_a_file_may_be_moved_away_while_it_is_written_to(path: Path) -> No
 
 
 async def test_a_full_file_is_kept_once_under_another_name(path: Path) -> None:
-    written, earlier = FileLines(path, bytes_max=10), path.with_name("decisions.jsonl.1")
+    written, earlier = FileLineAppender(path, bytes_max=10), path.with_name("decisions.jsonl.1")
     for line in (b"one1\n", b"two2\n", b"three\n"):
         await written.append(line)
     assert (earlier.read_bytes(), path.read_bytes()) == (b"one1\ntwo2\n", b"three\n")
@@ -53,7 +53,7 @@ async def test_a_full_file_is_kept_once_under_another_name(path: Path) -> None:
 async def test_a_full_file_stays_where_a_link_leads(path: Path, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     path.symlink_to(tmp_path / "other" / "lines")
-    written = FileLines(path, bytes_max=5)
+    written = FileLineAppender(path, bytes_max=5)
     await written.append(b"one1\n")
     await written.append(b"two2\n")
     assert path.is_symlink() and path.read_bytes() == b"two2\n"
@@ -71,12 +71,12 @@ async def test_a_folder_that_cannot_be_synced_ends_no_process(
     monkeypatch.setattr(os, "fsync", fails)
     for _ in range(2):
         with nullcontext() if is_stored else pytest.raises(OSError, match="not synced"):
-            await FileLines(path).append(b"one\n")
+            await FileLineAppender(path).append(b"one\n")
     assert path.read_bytes() == (b"one\none\n" if is_stored else b"")
 
 
 async def test_lines_that_could_not_be_synced_are_removed(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    written = FileLines(path)
+    written = FileLineAppender(path)
     await written.append(b"one\n")
 
     def fails(descriptor: int) -> None:
@@ -94,7 +94,7 @@ async def test_lines_that_could_not_be_synced_are_removed(path: Path, monkeypatc
 async def test_lines_count_only_after_they_are_synced(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[bytes] = []
     monkeypatch.setattr(os, "fsync", lambda descriptor: seen.append(path.read_bytes()) if path.exists() else None)
-    await FileLines(path).append(b"one\n")
+    await FileLineAppender(path).append(b"one\n")
     assert seen[0] == b"one\n"
 
 
@@ -110,7 +110,7 @@ async def test_a_writer_waits_for_an_earlier_cancelled_one(path: Path, monkeypat
         real(file, data)
 
     monkeypatch.setattr(under_test, "_write_all", slow)
-    written = FileLines(path)
+    written = FileLineAppender(path)
     first = asyncio.ensure_future(written.append(b"one\n"))
     while not begun.is_set():
         await asyncio.sleep(0.001)
@@ -125,17 +125,17 @@ async def test_a_writer_waits_for_an_earlier_cancelled_one(path: Path, monkeypat
 
 async def test_a_missing_folder_gives_an_error_and_does_not_stop_the_process(tmp_path: Path) -> None:
     with pytest.raises(OSError):
-        await FileLines(tmp_path / "missing" / "file").append(b"one\n")
+        await FileLineAppender(tmp_path / "missing" / "file").append(b"one\n")
 
 
-@pytest.mark.parametrize("made", [FileLines, lambda path: MemoryLines()], ids=["file", "twin"])
+@pytest.mark.parametrize("made", [FileLineAppender, lambda path: MemoryLineAppender()], ids=["file", "twin"])
 async def test_the_version_in_memory_behaves_the_same(path: Path, made: Any) -> None:
     written: LineAppender = made(path)
     await written.append(b"one\n")
     await written.append(b"two\n")
-    if isinstance(written, MemoryLines):
-        written.cut_off(6)
+    if isinstance(written, MemoryLineAppender):
+        written.simulate_power_cut(6)
     else:
         os.truncate(path, 6)
     await written.append(b"three\n")
-    assert (written.content if isinstance(written, MemoryLines) else path.read_bytes()) == b"one\nthree\n"
+    assert (written.content if isinstance(written, MemoryLineAppender) else path.read_bytes()) == b"one\nthree\n"

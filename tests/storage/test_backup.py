@@ -34,14 +34,16 @@ CONTENTS = BackupContents("swoosh-ab", SnapshotOffer("n1", MANIFEST, listed(FILE
 
 async def archive(contents: BackupContents = CONTENTS) -> bytes:
     async def read(folder: str, file: SnapshotFile, offset: int) -> bytes:
-        return {backup.STORE: FILES, backup.HISTORY: HISTORY}[folder][file.name][offset : offset + 700]
+        return {backup.STORE_FOLDER_PREFIX: FILES, backup.HISTORY_FOLDER_PREFIX: HISTORY}[folder][file.name][
+            offset : offset + 700
+        ]
 
-    return b"".join([piece async for piece in backup.stream_archive(contents, read)])
+    return b"".join([piece async for piece in backup.stream_backup_archive(contents, read)])
 
 
 @pytest.fixture
 async def saved(tmp_path: Path) -> Path:
-    with backup.open_for_writing(tmp_path / "saved") as file:
+    with backup.open_backup_for_writing(tmp_path / "saved") as file:
         file.write(await archive())
     return tmp_path / "saved"
 
@@ -50,11 +52,11 @@ async def test_a_backup_gives_back_every_file(saved: Path, tmp_path: Path) -> No
     store, kept = tmp_path / "store", tmp_path / "history"
     store.mkdir()
     kept.mkdir()
-    assert backup.verify_backup(saved, store, kept) == backup.read_contents(saved) == CONTENTS
+    assert backup.verify_backup(saved, store, kept) == backup.read_backup_contents(saved) == CONTENTS
     assert {path.name: path.read_bytes() for path in store.iterdir()} == FILES
     assert {str(path.relative_to(kept)): path.read_bytes() for path in kept.glob("*/*")} == HISTORY
     assert CONTENTS.oldest_position == LogMark(0, 0)
-    assert len(await archive()) == backup.uncompressed_size(CONTENTS)
+    assert len(await archive()) == backup.compute_uncompressed_size(CONTENTS)
     with tarfile.open(saved) as members:
         assert members.getnames()[0] == "backup.json", "any tar reads it"
 
@@ -111,33 +113,37 @@ def tar_of(name: str, data: bytes) -> bytes:
 def test_foreign_and_newer_files_are_refused(tmp_path: Path, data: bytes, complaint: str) -> None:
     (tmp_path / "file").write_bytes(data)
     with pytest.raises(CorruptDataError, match=complaint):
-        backup.read_contents(tmp_path / "file")
+        backup.read_backup_contents(tmp_path / "file")
 
 
 async def test_a_backup_that_cannot_be_written_leaves_nothing(tmp_path: Path) -> None:
     whole = await archive()
-    with full_disk(), pytest.raises(OSError, match="File too large"), backup.open_for_writing(tmp_path / "new") as file:
+    with (
+        full_disk(),
+        pytest.raises(OSError, match="File too large"),
+        backup.open_backup_for_writing(tmp_path / "new") as file,
+    ):
         file.write(whole)
     assert list(tmp_path.iterdir()) == []
 
 
 async def test_an_incomplete_backup_leaves_nothing(tmp_path: Path) -> None:
     whole = await archive()
-    with pytest.raises(CorruptDataError), backup.open_for_writing(tmp_path / "new") as file:
+    with pytest.raises(CorruptDataError), backup.open_backup_for_writing(tmp_path / "new") as file:
         file.write(whole[:-2000])
     assert list(tmp_path.iterdir()) == []
 
 
 def test_a_backup_replaces_no_file(saved: Path) -> None:
     before = saved.read_bytes()
-    with pytest.raises(FileExistsError, match="is not overwritten"), backup.open_for_writing(saved):
+    with pytest.raises(FileExistsError, match="is not overwritten"), backup.open_backup_for_writing(saved):
         pass
     assert saved.read_bytes() == before
 
 
 def test_only_the_newest_backups_of_the_cluster_are_kept(tmp_path: Path) -> None:
-    others = [tmp_path / "swoosh-a-old.tar.gz", tmp_path / "notes", backup.backup_path(tmp_path, "swoosh-b", 1)]
-    ours = [backup.backup_path(tmp_path, "swoosh-a", index) for index in (9, 80, 700)]
+    others = [tmp_path / "swoosh-a-old.tar.gz", tmp_path / "notes", backup.build_backup_path(tmp_path, "swoosh-b", 1)]
+    ours = [backup.build_backup_path(tmp_path, "swoosh-a", index) for index in (9, 80, 700)]
     for path in (*ours, *others):
         path.touch()
     assert backup.prune_backups(tmp_path, "swoosh-a", 2) == ours[:1]
@@ -146,7 +152,7 @@ def test_only_the_newest_backups_of_the_cluster_are_kept(tmp_path: Path) -> None
 
 
 def test_what_a_killed_backup_left_is_removed_a_day_later(tmp_path: Path) -> None:
-    paths = [backup.backup_path(tmp_path, "swoosh-a", index) for index in (9, 10, 11)]
+    paths = [backup.build_backup_path(tmp_path, "swoosh-a", index) for index in (9, 10, 11)]
     killed, running = (path.with_name(path.name + ".draft") for path in paths[:2])
     for path, hour in ((killed, 1), (running, 20), (paths[2], 26)):
         path.touch()

@@ -4,7 +4,7 @@ import os
 from contextlib import closing
 
 from cluster.storage.disk_usage import DiskCategory, measure_disk_usage
-from cluster.storage.kv import Family, KeyValueBatch, RocksKeyValue
+from cluster.storage.kv import ColumnFamily, KeyValueBatch, RocksKeyValue
 
 KIB = 1024
 
@@ -19,7 +19,13 @@ def fill(kv, family, kib):
 async def test_each_part_is_measured_and_shared_files_count_once(tmp_path):
     folders = {name: tmp_path / name for name in ("store", "snapshots", "history")}
     with closing(RocksKeyValue.create(folders["store"])) as kv:
-        sizes = {Family.WAL: 600, Family.DECISION: 400, Family.LEDGER: 300, Family.PROJECT: 500, Family.LOG: 800}
+        sizes = {
+            ColumnFamily.WAL: 600,
+            ColumnFamily.DECISION: 400,
+            ColumnFamily.LEDGER: 300,
+            ColumnFamily.PROJECT: 500,
+            ColumnFamily.LOG: 800,
+        }
         for family, kib in sizes.items():
             fill(kv, family, kib)
         unflushed = await measure_disk_usage(kv, **folders)

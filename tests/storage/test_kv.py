@@ -21,11 +21,11 @@ from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage import kv
-from cluster.storage.endless_records import ENDLESS
+from cluster.storage.endless_records import ENDLESS_LOOP_RECORD_TYPES
 from cluster.storage.kv import (
+    ColumnFamily,
     Delete,
     DeleteRange,
-    Family,
     KeyValue,
     KeyValueBatch,
     MemoryKeyValue,
@@ -41,8 +41,8 @@ def store(kv: KeyValue) -> KeyValue:
     return kv
 
 
-def everything(store: KeyValue) -> dict[Family, list[tuple[bytes, bytes]]]:
-    return {family: list(store.iterate(family)) for family in Family}
+def everything(store: KeyValue) -> dict[ColumnFamily, list[tuple[bytes, bytes]]]:
+    return {family: list(store.iterate(family)) for family in ColumnFamily}
 
 
 # --- one behaviour ----------------------------------------------------------------------------------------------------
@@ -51,37 +51,37 @@ def everything(store: KeyValue) -> dict[Family, list[tuple[bytes, bytes]]]:
 def test_a_batch_takes_effect_in_the_order_it_was_written(store: KeyValue) -> None:
     batch = KeyValueBatch()
     for key in (b"a", b"b", b"c"):
-        batch.put(Family.LOG, key, b"old")
-    batch.delete_range(Family.LOG, b"a", b"c")
-    batch.put(Family.LOG, b"b", b"new")
-    batch.delete(Family.LOG, b"missing")
-    batch.put(Family.META, b"b", b"elsewhere")
+        batch.put(ColumnFamily.LOG, key, b"old")
+    batch.delete_range(ColumnFamily.LOG, b"a", b"c")
+    batch.put(ColumnFamily.LOG, b"b", b"new")
+    batch.delete(ColumnFamily.LOG, b"missing")
+    batch.put(ColumnFamily.META, b"b", b"elsewhere")
     assert len(batch) == 7
     store.write(batch, sync=True)
-    assert list(store.iterate(Family.LOG)) == [(b"b", b"new"), (b"c", b"old")]
-    assert store.get(Family.META, b"b") == b"elsewhere"
-    assert store.get(Family.HEAD, b"b") is None
+    assert list(store.iterate(ColumnFamily.LOG)) == [(b"b", b"new"), (b"c", b"old")]
+    assert store.get(ColumnFamily.META, b"b") == b"elsewhere"
+    assert store.get(ColumnFamily.HEAD, b"b") is None
 
 
 def test_a_range_includes_its_start_and_excludes_its_end(store: KeyValue) -> None:
-    overwrite(store, *(Put(Family.LOG, key, key) for key in (b"a", b"b", b"c", b"d")))
-    assert [key for key, _ in store.iterate(Family.LOG, b"b", b"d")] == [b"b", b"c"]
-    assert [key for key, _ in store.iterate(Family.LOG, b"b", b"d", reverse=True)] == [b"c", b"b"]
-    assert [key for key, _ in store.iterate(Family.LOG, b"bb")] == [b"c", b"d"]
-    assert [key for key, _ in store.iterate(Family.LOG, reverse=True)] == [b"d", b"c", b"b", b"a"]
-    assert list(store.iterate(Family.LOG, b"d", b"a")) == []
+    overwrite(store, *(Put(ColumnFamily.LOG, key, key) for key in (b"a", b"b", b"c", b"d")))
+    assert [key for key, _ in store.iterate(ColumnFamily.LOG, b"b", b"d")] == [b"b", b"c"]
+    assert [key for key, _ in store.iterate(ColumnFamily.LOG, b"b", b"d", reverse=True)] == [b"c", b"b"]
+    assert [key for key, _ in store.iterate(ColumnFamily.LOG, b"bb")] == [b"c", b"d"]
+    assert [key for key, _ in store.iterate(ColumnFamily.LOG, reverse=True)] == [b"d", b"c", b"b", b"a"]
+    assert list(store.iterate(ColumnFamily.LOG, b"d", b"a")) == []
 
 
 def test_an_iteration_sees_the_store_as_it_was_when_it_began(store: KeyValue) -> None:
-    overwrite(store, Put(Family.LOG, b"a", b"1"), Put(Family.LOG, b"b", b"1"))
-    walk = store.iterate(Family.LOG)
+    overwrite(store, Put(ColumnFamily.LOG, b"a", b"1"), Put(ColumnFamily.LOG, b"b", b"1"))
+    walk = store.iterate(ColumnFamily.LOG)
     first = next(walk)
-    overwrite(store, Put(Family.LOG, b"b", b"2"), Put(Family.LOG, b"c", b"2"))
+    overwrite(store, Put(ColumnFamily.LOG, b"b", b"2"), Put(ColumnFamily.LOG, b"c", b"2"))
     assert [first, *walk] == [(b"a", b"1"), (b"b", b"1")]
 
 
 keys = st.binary(min_size=1, max_size=3)
-families = st.sampled_from([Family.META, Family.LOG, Family.HEAD])
+families = st.sampled_from([ColumnFamily.META, ColumnFamily.LOG, ColumnFamily.HEAD])
 operations = st.one_of(
     st.builds(Put, families, keys, st.binary(max_size=4)),
     st.builds(Delete, families, keys),
@@ -96,7 +96,7 @@ queries = st.tuples(families, keys | st.just(b""), keys | st.none(), st.booleans
 def test_the_store_in_memory_behaves_like_rocksdb(
     tmp_path_factory: pytest.TempPathFactory,
     batches: list[list[Put | Delete | DeleteRange]],
-    asked: list[tuple[Family, bytes, bytes | None, bool]],
+    asked: list[tuple[ColumnFamily, bytes, bytes | None, bool]],
 ) -> None:
     path = tmp_path_factory.mktemp("twin") / "store"
     store, twin = RocksKeyValue.create(path), MemoryKeyValue()
@@ -121,25 +121,27 @@ def test_a_crash_of_the_store_in_memory_keeps_all_synced_writes(synced: list[boo
     twin = MemoryKeyValue()
     for number, sync in enumerate(synced):
         batch = KeyValueBatch()
-        batch.put(Family.LOG, number.to_bytes(2), b"x")
-        batch.put(Family.HEAD, number.to_bytes(2), b"x")
+        batch.put(ColumnFamily.LOG, number.to_bytes(2), b"x")
+        batch.put(ColumnFamily.HEAD, number.to_bytes(2), b"x")
         twin.write(batch, sync=sync)
     twin.crash(SeededEntropy(seed).random())
-    kept = [int.from_bytes(key) for key, _ in twin.iterate(Family.LOG)]
+    kept = [int.from_bytes(key) for key, _ in twin.iterate(ColumnFamily.LOG)]
     last_synced = max((number for number, sync in enumerate(synced) if sync), default=-1)
     assert kept == list(range(len(kept)))
     assert len(kept) > last_synced
-    assert kept == [int.from_bytes(key) for key, _ in twin.iterate(Family.HEAD)], "batches are atomic over families"
+    assert kept == [int.from_bytes(key) for key, _ in twin.iterate(ColumnFamily.HEAD)], (
+        "batches are atomic over families"
+    )
 
 
 WRITER = """
 import os, sys
 from pathlib import Path
-from cluster.storage.kv import KeyValueBatch, Family, RocksKeyValue
+from cluster.storage.kv import KeyValueBatch, ColumnFamily, RocksKeyValue
 store = RocksKeyValue.create(Path(sys.argv[1]))
 for number in range(200):
     batch = KeyValueBatch()
-    batch.put(Family.LOG, number.to_bytes(2), b"x" * 100)
+    batch.put(ColumnFamily.LOG, number.to_bytes(2), b"x" * 100)
     store.write(batch, sync=number % 2 == 1)
 os.kill(os.getpid(), 9)
 """
@@ -156,7 +158,7 @@ def test_recovered_writes_are_moved_out_of_the_write_ahead_log(tmp_path: Path) -
             (tmp_path / "copy" / file.name).write_bytes(file.read_bytes())
     store.close()
     without_log = RocksKeyValue.open(tmp_path / "copy")
-    assert len(list(without_log.iterate(Family.LOG))) == 200
+    assert len(list(without_log.iterate(ColumnFamily.LOG))) == 200
     without_log.close()
 
 
@@ -194,26 +196,27 @@ def tables_made(store: Path) -> list[dict[str, Any]]:
 def test_tables_of_the_ledger_know_which_keys_they_lack(tmp_path: Path) -> None:
     store = RocksKeyValue.create(tmp_path / "store")
     overwrite(
-        store, *(Put(family, n.to_bytes(2), b"x") for family in (Family.LEDGER, Family.WAL) for n in range(1_000))
+        store,
+        *(Put(family, n.to_bytes(2), b"x") for family in (ColumnFamily.LEDGER, ColumnFamily.WAL) for n in range(1_000)),
     )
     store.flush()
     filters = {made["cf_name"]: made["table_properties"]["filter_size"] for made in tables_made(tmp_path / "store")}
     assert filters["wal"] == 0
     assert 1_000 <= filters["ledger"] <= 2_000, "about 10 bits for each key"
-    assert [store.get(Family.LEDGER, number.to_bytes(2)) for number in (999, 1_000)] == [b"x", None]
+    assert [store.get(ColumnFamily.LEDGER, number.to_bytes(2)) for number in (999, 1_000)] == [b"x", None]
 
 
 def test_tables_go_to_the_disk_in_small_steps_and_are_compressed_in_large_ones(tmp_path: Path) -> None:
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
-        overwrite(store, *(Put(Family.WAL, number.to_bytes(8), bytes(1_024)) for number in range(1_600)))
+        overwrite(store, *(Put(ColumnFamily.WAL, number.to_bytes(8), bytes(1_024)) for number in range(1_600)))
         store.flush()
     [made] = tables_made(tmp_path / "store")
     assert 100 <= made["table_properties"]["num_data_blocks"] <= 110
     assert "  bytes_per_sync=1048576\n" in max((tmp_path / "store").glob("OPTIONS-*")).read_text()
 
 
-@pytest.mark.parametrize("family", [Family.WAL, Family.DECISION, Family.LEDGER])
-def test_the_index_of_a_table_does_not_stay_in_memory(tmp_path: Path, family: Family) -> None:
+@pytest.mark.parametrize("family", [ColumnFamily.WAL, ColumnFamily.DECISION, ColumnFamily.LEDGER])
+def test_the_index_of_a_table_does_not_stay_in_memory(tmp_path: Path, family: ColumnFamily) -> None:
     """History stays for good, so a node would grow with it. A whole index takes more than 10 bytes a block."""
     blocks = 2_000
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
@@ -282,7 +285,7 @@ def test_an_error_of_our_own_is_blamed_on_neither_store_nor_disk(
 def test_a_damaged_table_is_never_taken_for_a_locked_store(tmp_path: Path, place: str) -> None:
     """RocksDB may speak of a "block", which contains "lock"."""
     store = RocksKeyValue.create(tmp_path / "store")
-    overwrite(store, *(Put(Family.PROJECT, b"%d" % number, b"x" * 100) for number in range(3_000)))
+    overwrite(store, *(Put(ColumnFamily.PROJECT, b"%d" % number, b"x" * 100) for number in range(3_000)))
     store.flush()
     store.close()
     table = max((tmp_path / "store").glob("*.sst"), key=lambda path: path.stat().st_size)
@@ -294,19 +297,19 @@ def test_a_damaged_table_is_never_taken_for_a_locked_store(tmp_path: Path, place
     if place == "all of it":
         table.unlink()
     with pytest.raises(exits.FatalExit) as stop:
-        list(RocksKeyValue.open(tmp_path / "store").iterate(Family.PROJECT))
+        list(RocksKeyValue.open(tmp_path / "store").iterate(ColumnFamily.PROJECT))
     assert stop.value.code is ExitCode.DAMAGED, stop.value
 
 
 READER = """
 import sys
 from pathlib import Path
-from cluster.storage.kv import Family, RocksKeyValue
-print(len(list(RocksKeyValue.open(Path(sys.argv[1])).iterate(Family.LOG))))
+from cluster.storage.kv import ColumnFamily, RocksKeyValue
+print(len(list(RocksKeyValue.open(Path(sys.argv[1])).iterate(ColumnFamily.LOG))))
 """
 
 
-@pytest.mark.parametrize("kind", sorted(ENDLESS))
+@pytest.mark.parametrize("kind", sorted(ENDLESS_LOOP_RECORD_TYPES))
 @pytest.mark.parametrize("name", ["MANIFEST-*", "*.log"])
 @pytest.mark.system
 def test_a_damaged_record_type_never_hangs_a_start(tmp_path: Path, name: str, kind: int) -> None:
@@ -335,7 +338,7 @@ def with_a_flipped_bit(tmp_path: Path) -> RocksKeyValue:
     """Rows from 000 to 199 in a table, one bit of whose middle is another."""
     store = RocksKeyValue.create(tmp_path / "store")
     entropy = SeededEntropy(1)
-    overwrite(store, *(Put(Family.LOG, b"%03d" % number, entropy.token(400)) for number in range(200)))
+    overwrite(store, *(Put(ColumnFamily.LOG, b"%03d" % number, entropy.token(400)) for number in range(200)))
     store.flush()
     store.close()
     table = max((tmp_path / "store").glob("*.sst"), key=lambda path: path.stat().st_size)
@@ -350,25 +353,27 @@ def test_rows_after_a_flipped_bit_are_not_skipped(flipped: RocksKeyValue, revers
     """The library ends the iteration there without an error, so a log would lose its end unnoticed."""
     found = []
     with pytest.raises(exits.FatalExit) as stopped:
-        found += [key for key, _ in flipped.iterate(Family.LOG, reverse=reverse)]
+        found += [key for key, _ in flipped.iterate(ColumnFamily.LOG, reverse=reverse)]
     assert stopped.value.code is ExitCode.DAMAGED
     assert "checksum" in str(stopped.value.facts["error"])
-    assert [key for key, _ in flipped.iterate(Family.LOG, b"000", b"020")] == [b"%03d" % number for number in range(20)]
+    assert [key for key, _ in flipped.iterate(ColumnFamily.LOG, b"000", b"020")] == [
+        b"%03d" % number for number in range(20)
+    ]
 
 
 def test_an_iteration_that_starts_after_a_flipped_bit_reports_it(flipped: RocksKeyValue) -> None:
     bad = []
     for number in range(200):
         try:
-            flipped.get(Family.LOG, b"%03d" % number)
+            flipped.get(ColumnFamily.LOG, b"%03d" % number)
         except exits.FatalExit as stopped:
             assert stopped.code is ExitCode.DAMAGED
             bad.append(number)
     assert 0 < len(bad) < 100
     with pytest.raises(exits.FatalExit):
-        list(flipped.iterate(Family.LOG, b"%03d" % bad[0]))
+        list(flipped.iterate(ColumnFamily.LOG, b"%03d" % bad[0]))
     with pytest.raises(exits.FatalExit):
-        list(flipped.iterate(Family.LOG, b"", b"%03d" % (bad[0] + 1), reverse=True))
+        list(flipped.iterate(ColumnFamily.LOG, b"", b"%03d" % (bad[0] + 1), reverse=True))
 
 
 @pytest.mark.parametrize("read", ["forward", "backward", "by key"])
@@ -383,7 +388,7 @@ def test_a_damaged_part_of_an_index_hides_no_rows(tmp_path: Path, monkeypatch: p
     monkeypatch.setattr(kv, "BlockBasedOptions", uncached)
     rows = [(bytes(200) + number.to_bytes(2), bytes(16_384)) for number in range(100)]
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
-        overwrite(store, *(Put(Family.WAL, *row) for row in rows))
+        overwrite(store, *(Put(ColumnFamily.WAL, *row) for row in rows))
         store.flush()
         [made] = (each for each in tables_made(tmp_path / "store") if each["cf_name"] == "wal")
         table = tmp_path / "store" / f"{made['file_number']:06}.sst"
@@ -391,9 +396,9 @@ def test_a_damaged_part_of_an_index_hides_no_rows(tmp_path: Path, monkeypatch: p
         data[made["table_properties"]["data_size"] + 700] ^= 1  # in the second part
         table.write_bytes(data)
         reads: dict[str, Callable[[], object]] = {
-            "forward": lambda: list(store.iterate(Family.WAL)),
-            "backward": lambda: list(store.iterate(Family.WAL, reverse=True)),
-            "by key": lambda: [store.get(Family.WAL, key) for key, _ in rows],
+            "forward": lambda: list(store.iterate(ColumnFamily.WAL)),
+            "backward": lambda: list(store.iterate(ColumnFamily.WAL, reverse=True)),
+            "by key": lambda: [store.get(ColumnFamily.WAL, key) for key, _ in rows],
         }
         with pytest.raises(exits.FatalExit) as stopped:
             reads[read]()
@@ -404,33 +409,33 @@ def test_a_store_closes_after_a_compaction_has_met_a_flipped_bit(tmp_path: Path)
     """`swoosh serve --rejoin` opens and closes a damaged store before it replaces it."""
     with closing(with_a_flipped_bit(tmp_path)) as store, pytest.raises(exits.FatalExit) as stopped:
         while True:  # RocksDB compacts once there are enough tables, and then refuses to write
-            overwrite(store, Put(Family.LOG, b"000", b""), Put(Family.LOG, b"199", b""))
+            overwrite(store, Put(ColumnFamily.LOG, b"000", b""), Put(ColumnFamily.LOG, b"199", b""))
             store.flush()
     assert stopped.value.code is ExitCode.DAMAGED
     with closing(RocksKeyValue.open(tmp_path / "store")) as again, pytest.raises(exits.FatalExit) as stopped:
-        list(again.iterate(Family.LOG))
+        list(again.iterate(ColumnFamily.LOG))
     assert stopped.value.code is ExitCode.DAMAGED
 
 
 def test_a_disk_that_fails_while_the_store_closes_is_reported(tmp_path: Path) -> None:
     store = RocksKeyValue.create(tmp_path / "store")
-    overwrite(store, Put(Family.LOG, b"key", b"value"))
+    overwrite(store, Put(ColumnFamily.LOG, b"key", b"value"))
     (tmp_path / "store").rename(tmp_path / "elsewhere")
     with pytest.raises(exits.FatalExit) as stopped:
         store.close()
     assert (stopped.value.code, stopped.value.reason) == (ExitCode.DISK, "store close failed")
     (tmp_path / "elsewhere").rename(tmp_path / "store")
     with closing(RocksKeyValue.open(tmp_path / "store")) as again:
-        assert again.get(Family.LOG, b"key") == b"value"
+        assert again.get(ColumnFamily.LOG, b"key") == b"value"
 
 
 def test_a_checkpoint_is_an_independent_store(store: KeyValue, tmp_path: Path) -> None:
-    overwrite(store, Put(Family.HEAD, b"a", b"then"))
+    overwrite(store, Put(ColumnFamily.HEAD, b"a", b"then"))
     store.checkpoint(tmp_path / "copy")
-    overwrite(store, Put(Family.HEAD, b"a", b"now"))
+    overwrite(store, Put(ColumnFamily.HEAD, b"a", b"now"))
     place = tmp_path / "copy"
     copy = store.checkpoints[place] if isinstance(store, MemoryKeyValue) else RocksKeyValue.open(place)
-    assert (copy.get(Family.HEAD, b"a"), store.get(Family.HEAD, b"a")) == (b"then", b"now")
+    assert (copy.get(ColumnFamily.HEAD, b"a"), store.get(ColumnFamily.HEAD, b"a")) == (b"then", b"now")
     copy.close()
 
 
@@ -450,9 +455,9 @@ def test_removed_records_leave_the_files_without_further_writes(tmp_path: Path) 
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
         written, removed = KeyValueBatch(), KeyValueBatch()
         for key in keys:
-            written.put(Family.WAL, key, entropy.token(500))
+            written.put(ColumnFamily.WAL, key, entropy.token(500))
         for key in keys[:900]:
-            removed.delete(Family.WAL, key)
+            removed.delete(ColumnFamily.WAL, key)
         for batch in (written, removed):
             store.write(batch, sync=False)
             store.flush()

@@ -12,8 +12,8 @@ import pytest
 
 from cluster.storage import layout, purge
 from cluster.storage.history import History
-from cluster.storage.kv import MANIFEST_REPLACEMENT_BYTES, Family, KeyValueBatch, RocksKeyValue
-from cluster.storage.purge import DirectoryPurger, mark_set_aside
+from cluster.storage.kv import MANIFEST_REPLACEMENT_BYTES, ColumnFamily, KeyValueBatch, RocksKeyValue
+from cluster.storage.purge import DirectoryPurger, mark_directory_cleaned
 from tests.helpers.planted import PLANTED, files_with_it
 
 ERASED_AT = 40
@@ -24,15 +24,15 @@ class Node:
         self.data, self.kv = data, RocksKeyValue.create(data / "store")
         self.purger = DirectoryPurger(self.kv, data, data / "snapshots", History(data / "history"))
 
-    def put(self, family: Family, project: str, key: str, value: str = "") -> None:
+    def put(self, family: ColumnFamily, project: str, key: str, value: str = "") -> None:
         batch = KeyValueBatch()
         batch.put(family, layout.join_key(project, key), (value + "padding " * 40).encode())
         self.kv.write(batch, sync=False)
 
-    def delete(self, family: Family, project: str, key: str | None = None) -> None:
+    def delete(self, family: ColumnFamily, project: str, key: str | None = None) -> None:
         batch = KeyValueBatch()
         if key is None:
-            batch.delete_range(family, *layout.prefix_range(project))
+            batch.delete_range(family, *layout.build_prefix_range(project))
         else:
             batch.delete(family, layout.join_key(project, key))
         self.kv.write(batch, sync=False)
@@ -55,8 +55,8 @@ def node(tmp_path: Path) -> Iterator[Node]:
     made.kv.close()
 
 
-@pytest.mark.parametrize("family", [Family.LEDGER, Family.REGISTRY])
-async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: Family) -> None:
+@pytest.mark.parametrize("family", [ColumnFamily.LEDGER, ColumnFamily.REGISTRY])
+async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: ColumnFamily) -> None:
     node.put(family, "atlas", PLANTED)
     node.put(family, "atlas-2", "key", "value")
     node.kv.compact(family, layout.join_key("atlas", PLANTED), None)
@@ -72,7 +72,7 @@ async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: Fami
 
 async def test_a_deletion_that_is_alone_in_its_file_leaves_too(node: Node) -> None:
     """RocksDB would only move such a file to the last level."""
-    node.delete(Family.PROJECT, "atlas", PLANTED)
+    node.delete(ColumnFamily.PROJECT, "atlas", PLANTED)
     node.kv.flush()
     assert files_with_it(node.data)
     await node.purge("atlas")
@@ -80,41 +80,41 @@ async def test_a_deletion_that_is_alone_in_its_file_leaves_too(node: Node) -> No
 
 
 async def test_the_search_sees_into_compressed_blocks(node: Node) -> None:
-    node.put(Family.WAL, "atlas", "key", f"{PLANTED[:15]} {PLANTED[12:]} {PLANTED}")
-    node.delete(Family.WAL, "kept")
+    node.put(ColumnFamily.WAL, "atlas", "key", f"{PLANTED[:15]} {PLANTED[12:]} {PLANTED}")
+    node.delete(ColumnFamily.WAL, "kept")
     node.kv.flush()
     [name] = [name for name in files_with_it(node.data) if name.endswith(".sst")]
     assert PLANTED[-14:].encode() not in (node.data / name).read_bytes()
 
 
 async def test_the_files_of_other_projects_are_not_rewritten(node: Node) -> None:
-    node.put(Family.WAL, "kept", "key")
-    node.kv.compact(Family.WAL, None, None)
+    node.put(ColumnFamily.WAL, "kept", "key")
+    node.kv.compact(ColumnFamily.WAL, None, None)
     [table] = node.kv.path.glob("*.sst")
-    node.put(Family.WAL, "atlas", "key", PLANTED)
-    node.delete(Family.WAL, "atlas")
+    node.put(ColumnFamily.WAL, "atlas", "key", PLANTED)
+    node.delete(ColumnFamily.WAL, "atlas")
     await node.purge("atlas")
     assert table.exists()
     assert files_with_it(node.data) == []
 
 
 async def test_many_projects_are_purged_as_one_range(node: Node) -> None:
-    projects = [f"project-{number}" for number in range(purge.RANGES_MAX + 1)]
+    projects = [f"project-{number}" for number in range(purge.COMPACTION_RANGES_MAX + 1)]
     for project in projects:
-        node.put(Family.LEDGER, project, PLANTED)
+        node.put(ColumnFamily.LEDGER, project, PLANTED)
     node.kv.flush()
     for project in projects:
-        node.delete(Family.LEDGER, project)
+        node.delete(ColumnFamily.LEDGER, project)
     await node.purge(*projects)
     assert files_with_it(node.data) == []
 
 
 async def test_a_file_that_an_iterator_reads_is_waited_for(node: Node) -> None:
-    node.put(Family.PROJECT, "atlas", "key", PLANTED)
+    node.put(ColumnFamily.PROJECT, "atlas", "key", PLANTED)
     node.kv.flush()
-    reading = node.kv.iterate(Family.PROJECT)
+    reading = node.kv.iterate(ColumnFamily.PROJECT)
     next(reading)
-    node.delete(Family.PROJECT, "atlas")
+    node.delete(ColumnFamily.PROJECT, "atlas")
     await node.purger.compact(["atlas"], lambda size: None)
     assert await node.purger.has_obsolete_files()
     del reading
@@ -126,10 +126,10 @@ async def test_leftovers_are_removed_and_other_files_stay(node: Node, tmp_path: 
     old = ("store-3", "store.damaged-1", "incoming.damaged-1", "history.damaged-2", "history/39-7", "snapshots/39")
     for name in (*old, "snapshots/12.damaged-1", "snapshots/39.reading-7"):
         node.directory(name)
-    mark_set_aside(node.data / "history.damaged-2", ERASED_AT - 1)
+    mark_directory_cleaned(node.data / "history.damaged-2", ERASED_AT - 1)
     (node.data / "store-1.damaged-3").symlink_to(shutil.move(node.directory("linked"), tmp_path))
     staying = [node.directory(name) for name in ("history/40-9", "notes", "snapshots/40", "store.damaged-4")]
-    mark_set_aside(staying[-1], ERASED_AT)
+    mark_directory_cleaned(staying[-1], ERASED_AT)
     await node.purge()
     assert files_with_it(tmp_path) == [f"{path.relative_to(tmp_path)}/000001.log" for path in staying]
 
@@ -144,11 +144,11 @@ async def test_a_checkpoint_does_not_count_as_cleaned(node: Node, tmp_path: Path
 async def test_the_room_that_a_compaction_asks_for_covers_what_it_rewrites_but_not_what_is_deleted(node: Node) -> None:
     def fill(project: str) -> None:
         for number in range(200):
-            node.put(Family.WAL, project, str(number), random.Random(number).randbytes(2_000).hex())
+            node.put(ColumnFamily.WAL, project, str(number), random.Random(number).randbytes(2_000).hex())
 
     async def ask(project: str) -> int:
         asked: list[int] = []
-        node.delete(Family.WAL, project)
+        node.delete(ColumnFamily.WAL, project)
         await node.purger.compact([project], asked.append)
         return asked[0] - MANIFEST_REPLACEMENT_BYTES
 
@@ -157,15 +157,15 @@ async def test_the_room_that_a_compaction_asks_for_covers_what_it_rewrites_but_n
     assert await ask("alone") < 20_000
     for project in ("alpha", "omega"):
         fill(project)
-    node.put(Family.WAL, "mini", "1")
+    node.put(ColumnFamily.WAL, "mini", "1")
     node.kv.flush()
-    assert await ask("mini") >= 0.9 * node.kv.size(Family.WAL).tables > 500_000
+    assert await ask("mini") >= 0.9 * node.kv.size(ColumnFamily.WAL).tables > 500_000
 
 
 async def test_a_compaction_stops_when_the_disk_fills_meanwhile_and_can_be_repeated(node: Node) -> None:
-    node.put(Family.WAL, "atlas", "1", PLANTED)
+    node.put(ColumnFamily.WAL, "atlas", "1", PLANTED)
     node.kv.flush()
-    node.delete(Family.WAL, "atlas")
+    node.delete(ColumnFamily.WAL, "atlas")
     with pytest.raises(OSError, match="no room"):
         await node.purger.compact(["atlas"], Mock(side_effect=[None, None, OSError("no room")]))
     await node.purge("atlas")

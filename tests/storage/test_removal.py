@@ -6,7 +6,7 @@ import pytest
 
 from cluster.integrity.chains import verify_project_chain
 from cluster.proposals.project_quota import ProjectQuota
-from cluster.storage.kv import Family
+from cluster.storage.kv import ColumnFamily
 from cluster.storage.store import Store
 from swoosh.entry import OutboxSkippedItem
 from swoosh.errors import CorruptDataError
@@ -38,12 +38,12 @@ def checked(solo):
 
 
 def test_removed_records_leave_no_row_and_the_chains_start_after_them(solo):
-    families = (Family.WAL, Family.DECISION, Family.LEDGER)
+    families = (ColumnFamily.WAL, ColumnFamily.DECISION, ColumnFamily.LEDGER)
     solo.toggle(5)
     before = len(rows_of(solo, *families))
     solo.remove(4)
     assert len(rows_of(solo, *families)) == before - 4 * 4 + 4 + 1  # the step's own rows, and the project's creator
-    assert solo.store.first_seq("atlas") == 5
+    assert solo.store.read_first_stored_seq("atlas") == 5
     assert solo.store.ledger("atlas", PLANTED) is None
     assert checked(solo) == len(list(solo.store.wal("atlas", 1, 100))) == 3
 
@@ -85,7 +85,7 @@ def test_a_key_that_is_used_again_stays_when_its_first_record_leaves(solo):
 def test_a_key_leaves_although_its_decision_record_has_it_redacted(solo):
     solo.must("SETTING_SET", {"name": "redactions", "value": ["idem_key"]})
     solo.must("CONTROL_PAUSED", {"reason": "audit"}, key="hidden")
-    assert b"hidden" not in solo.store.decision_at("atlas", 2)
+    assert b"hidden" not in solo.store.read_decision_by_seq("atlas", 2)
     solo.remove(2)
     assert solo.store.ledger("atlas", "hidden") is None
 
@@ -104,14 +104,14 @@ def test_an_erasure_leaves_no_row_with_the_text_also_if_that_comes_in_the_same_e
     solo.apply(
         OutboxSkippedItem("bubble", "atlas", 1, "root", PLANTED), OutboxSkippedItem("bubble", "default", 1, "r", "x")
     )
-    assert sum(PLANTED.encode() in row for row in rows_of(solo, *Family)) >= 5
+    assert sum(PLANTED.encode() in row for row in rows_of(solo, *ColumnFamily)) >= 5
     solo.apply(
         solo.fact_item("health", "atlas", {"status": "amber", "detail": PLANTED}),
         solo.item(solo.document("PROJECT_CLOSED", {"reason": PLANTED}, key=f"{PLANTED}-2")),
         solo.item(solo.document("PROJECT_ERASED", head="genesis")),
     )
-    assert not [row for row in rows_of(solo, *Family) if PLANTED.encode() in row]
-    assert [each.project for each in solo.store.passed_over_records("bubble")] == ["default"]
+    assert not [row for row in rows_of(solo, *ColumnFamily) if PLANTED.encode() in row]
+    assert [each.project for each in solo.store.iterate_skipped_records("bubble")] == ["default"]
     assert checked(solo) == 1
     reopened = Store(solo.kv)
     assert reopened.erased_at == solo.machine.position.index
@@ -131,10 +131,10 @@ def test_an_erasure_writes_the_same_rows_on_a_node_that_has_read_its_state_from_
 
 def test_a_project_counts_for_its_creator_after_its_first_record_has_left(solo):
     solo.remove(1)
-    quota = ProjectQuota(solo.chart, solo.store.first_records(), 1)
+    quota = ProjectQuota(solo.chart, solo.store.iterate_first_records(), 1)
     trial, at = StateOverlay(solo.machine, solo.chart), solo.machine.position
     trial.evaluate_item(
         Place(at.index + 1, at.term, at.stamp_us + 1),
         solo.item(solo.document("PROJECT_CREATED", {"brief": "b"}, project="two")),
     )
-    assert "has created 1 projects" in quota.find_excess(trial, Counter())
+    assert "has created 1 projects" in quota.explain_exceeded_quota(trial, Counter())

@@ -13,14 +13,14 @@ import msgspec
 import pytest
 
 from cluster.integrity.background import verify_checkpoint_in_background
-from cluster.raft.install import RECHECK_SECONDS, SnapshotInstaller, finish_install
+from cluster.raft.install import RECHECK_SECONDS, SnapshotInstaller, finish_snapshot_install
 from cluster.raft.journal import Journal
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import RocksKeyValue
-from cluster.storage.snapshot_install import DirectoryInbox, SnapshotFile, SnapshotOffer, current_store_path
-from cluster.storage.snapshot_server import LOAN_SECONDS, SnapshotDonor
+from cluster.storage.snapshot_install import DiskSnapshotInbox, SnapshotFile, SnapshotOffer, find_current_store_path
+from cluster.storage.snapshot_server import LOAN_TIMEOUT_SECONDS, SnapshotDonor
 from cluster.storage.snapshots import DiskSnapshotStorage, SnapshotTaker
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileWitness, SyncMark
@@ -86,24 +86,24 @@ class Home:
 
         if failpoint:
             exits.arm_failpoint(failpoint, 1, die)
-        place, witness = DirectoryInbox(self.path, unchecked), FileWitness.open(self.path / "witness")
+        place, witness = DiskSnapshotInbox(self.path, unchecked), FileWitness.open(self.path / "witness")
         try:
-            if place.ready_manifest() is None and not (self.path / "CURRENT_STORE").exists():
+            if place.read_ready_manifest() is None and not (self.path / "CURRENT_STORE").exists():
                 asyncio.run(self.receive(place))
-            finish_install(place, witness, cluster_id=history().cluster_id, node="n0")
+            finish_snapshot_install(place, witness, cluster_id=history().cluster_id, node="n0")
             assert not failpoint, "it was not reached"
         except Killed:
             pass
         finally:
             witness.close()
 
-    async def receive(self, place: DirectoryInbox) -> None:
+    async def receive(self, place: DiskSnapshotInbox) -> None:
         offer = self.offer()
-        if place.current_offer() != offer:
+        if place.read_current_offer() != offer:
             await place.start_download(offer)
         for file in offer.files:
             data = (self.donor / "snapshots" / str(AT) / file.name).read_bytes()
-            await place.append(file.name, data[place.received_size(file.name) :])
+            await place.append(file.name, data[place.get_received_bytes(file.name) :])
         assert await place.verify(offer) is None
         await place.mark_ready(offer)
 
@@ -126,7 +126,7 @@ def home(tmp_path: Path, donor: Path) -> Home:
 @pytest.fixture
 def installed(home: Home) -> Iterator[Home]:
     yield home
-    kv, witness = RocksKeyValue.open(current_store_path(home.path)), FileWitness.open(home.path / "witness")
+    kv, witness = RocksKeyValue.open(find_current_store_path(home.path)), FileWitness.open(home.path / "witness")
     journal = reopen(kv, witness)
     assert (journal.first_index, journal.last_index) == (AT - 1, AT)
     assert journal.incarnation == b"n0".rjust(16)
@@ -195,7 +195,7 @@ async def test_files_are_synced_before_they_get_their_final_name(home: Home, mon
         steps.append(f"name {target.name}")
         source.replace(target)
 
-    place = DirectoryInbox(home.path, verify_checkpoint_in_background)
+    place = DiskSnapshotInbox(home.path, verify_checkpoint_in_background)
     offer = home.offer()
     await place.start_download(offer)
     monkeypatch.setattr("os.fsync", sync)
@@ -253,7 +253,7 @@ async def test_a_separate_process_checks_the_hash_of_the_received_state(home: Ho
 
 
 async def test_a_file_that_differs_from_the_offer_is_noticed(home: Home) -> None:
-    offer, place = home.offer(), DirectoryInbox(home.path, unchecked)
+    offer, place = home.offer(), DiskSnapshotInbox(home.path, unchecked)
     await place.start_download(offer)
     for file in offer.files:
         await place.append(file.name, (home.donor / "snapshots" / str(AT) / file.name).read_bytes())
@@ -264,7 +264,7 @@ async def test_a_file_that_differs_from_the_offer_is_noticed(home: Home) -> None
     assert problem is not None
     assert offer.files[0].name in problem
     await place.discard()
-    assert place.current_offer() is None
+    assert place.read_current_offer() is None
 
 
 @pytest.mark.parametrize("names", [("../x",), ("a/b",), ("",), (".hidden",), ("offer",), ("x", "x"), ()])
@@ -275,7 +275,7 @@ def test_no_file_name_of_an_offer_leads_outside_its_directory(names: tuple[str, 
 
 
 async def test_an_incomplete_checkpoint_is_kept_only_while_it_is_useful(home: Home) -> None:
-    place, clock, applied = DirectoryInbox(home.path, verify_checkpoint_in_background), ManualClock(), AT - 1
+    place, clock, applied = DiskSnapshotInbox(home.path, verify_checkpoint_in_background), ManualClock(), AT - 1
     await place.start_download(home.offer())
     (home.path / "incoming.reading-1").mkdir()
     installer = SnapshotInstaller(["n1"], place, None, clock)  # type: ignore[arg-type]
@@ -289,9 +289,9 @@ async def test_an_incomplete_checkpoint_is_kept_only_while_it_is_useful(home: Ho
 
 
 async def test_a_checkpoint_that_was_removed_in_part_is_not_continued(home: Home) -> None:
-    place, offer = DirectoryInbox(home.path, unchecked), home.offer()
+    place, offer = DiskSnapshotInbox(home.path, unchecked), home.offer()
     await place.start_download(offer)
-    assert place.current_offer() == offer
+    assert place.read_current_offer() == offer
     (home.path / "incoming" / offer.files[-1].name).unlink()
     running = asyncio.create_task(SnapshotInstaller(["n1"], place, None, ManualClock()).run(lambda: 0))  # type: ignore[arg-type]
     await cleared(home)
@@ -311,7 +311,7 @@ async def test_one_peer_at_a_time_reserves_a_snapshot_which_is_then_kept(tmp_pat
     offer = await donate(tmp_path / "n1")
     clock, index = ManualClock(), offer.manifest.last_applied_index
     donor = SnapshotDonor("n1", DiskSnapshotStorage(tmp_path / "n1" / "snapshots"), clock)
-    assert donor.newest_manifest() == offer.manifest
+    assert donor.find_newest_manifest() == offer.manifest
     assert await donor.offer("n0", index + 1) is None
     assert await donor.offer("n0", index) == offer
     assert await donor.offer("n2", index) is None, "lent already"
@@ -319,10 +319,10 @@ async def test_one_peer_at_a_time_reserves_a_snapshot_which_is_then_kept(tmp_pat
     first = offer.files[0]
     assert await donor.read("n2", index, first.name, 0, 10) is None
     assert await donor.read("n0", index, "manifest.json", 0, 10) is None
-    clock.advance(LOAN_SECONDS - 1)
+    clock.advance(LOAN_TIMEOUT_SECONDS - 1)
     whole = await donor.read("n0", index, first.name, 0, 1 << 30)
     assert whole == (tmp_path / "n1" / "snapshots" / str(index) / first.name).read_bytes()
-    clock.advance(LOAN_SECONDS - 1)
+    clock.advance(LOAN_TIMEOUT_SECONDS - 1)
     assert donor.is_lent(index), "each piece renews the loan"
     clock.advance(1)
     assert not donor.is_lent(index)
@@ -351,7 +351,7 @@ async def test_a_snapshot_that_an_operator_removes_is_not_lent_any_more(tmp_path
     shutil.rmtree(snapshots)
     assert await donor.read("n0", index, offer.files[0].name, 0, 10) is None
     assert not donor.is_lent(index)
-    assert donor.newest_manifest() is None
+    assert donor.find_newest_manifest() is None
 
 
 async def test_a_reserved_snapshot_is_kept_when_newer_ones_arrive(tmp_path: Path) -> None:
@@ -368,9 +368,9 @@ async def test_a_reserved_snapshot_is_kept_when_newer_ones_arrive(tmp_path: Path
 
 
 def test_a_store_in_use_is_named_by_a_file(tmp_path: Path) -> None:
-    assert current_store_path(tmp_path) == tmp_path / "store"
+    assert find_current_store_path(tmp_path) == tmp_path / "store"
     (tmp_path / "CURRENT_STORE").write_text("store-3\n")
-    assert current_store_path(tmp_path) == tmp_path / "store-3"
+    assert find_current_store_path(tmp_path) == tmp_path / "store-3"
 
 
 def test_no_snapshot_is_installed_over_a_store_that_lost_data(home: Home) -> None:

@@ -18,11 +18,11 @@ from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
 from cluster.storage import snapshots
-from cluster.storage.kv import Family, KeyValue, MemoryKeyValue, RocksKeyValue
-from cluster.storage.snapshot_turns import ALONE, SnapshotSchedule
+from cluster.storage.kv import ColumnFamily, KeyValue, MemoryKeyValue, RocksKeyValue
+from cluster.storage.snapshot_turns import SINGLE_MEMBER_SCHEDULE, SnapshotSchedule
 from cluster.storage.snapshots import (
-    FIRST_AFTER_SECONDS,
-    MANIFEST_NAME,
+    FIRST_SNAPSHOT_DELAY_SECONDS,
+    MANIFEST_FILE_NAME,
     DiskSnapshotStorage,
     MemorySnapshotStorage,
     SnapshotCheck,
@@ -49,7 +49,7 @@ class Node:
         kv: KeyValue,
         shelf: SnapshotStorage,
         *,
-        turns: SnapshotSchedule = ALONE,
+        turns: SnapshotSchedule = SINGLE_MEMBER_SCHEDULE,
         apart: float = 0.0,
         check: SnapshotCheck | None = None,
     ) -> None:
@@ -74,7 +74,7 @@ class Node:
     def open(self, index: int) -> Iterator[KeyValue]:
         """The store inside a snapshot."""
         if isinstance(self.shelf, MemorySnapshotStorage):
-            yield self.shelf.get_copy(index)
+            yield self.shelf.get_store_copy(index)
         else:
             with open_snapshot_store(self.shelf.path(index)) as kv:
                 yield kv
@@ -83,7 +83,7 @@ class Node:
     async def running(self) -> AsyncIterator[None]:
         task = asyncio.get_running_loop().create_task(self.snapshots.run(self.machine))
         await asyncio.sleep(0)
-        self.clock.advance(FIRST_AFTER_SECONDS)
+        self.clock.advance(FIRST_SNAPSHOT_DELAY_SECONDS)
         try:
             yield
         finally:
@@ -139,7 +139,7 @@ async def test_a_snapshot_holds_the_state_its_manifest_describes(node: Node) -> 
     with node.open(30) as kv:
         held = Store(kv)
         assert dump(kv) == before
-        assert held.manifest(30) == snapshot.encode(manifest)
+        assert held.read_snapshot_manifest(30) == snapshot.encode(manifest)
         snapshot.check(manifest, told.machine(held))
 
 
@@ -167,7 +167,7 @@ async def test_two_snapshots_are_kept_and_none_is_made_without_new_entries(node:
         await node.snapshots.take(node.machine)
     await node.snapshots.take(node.machine)
     assert node.indexes() == [30, 40] == [m.last_applied_index for m in node.shelf.manifests()]
-    assert [key for key, _ in node.kv.iterate(Family.SNAPSHOT)] == [(30).to_bytes(8), (40).to_bytes(8)]
+    assert [key for key, _ in node.kv.iterate(ColumnFamily.SNAPSHOT)] == [(30).to_bytes(8), (40).to_bytes(8)]
 
 
 async def test_snapshots_follow_the_start_and_the_number_of_entries() -> None:
@@ -295,15 +295,15 @@ async def test_a_check_that_falls_behind_shows_how_long_it_has_run():
     may_end = asyncio.Event()
     node = Node(MemoryKeyValue(), MemorySnapshotStorage(), check=lambda *_: may_end.wait())
     node.apply(5)
-    assert node.snapshots.check_running_s == 0
+    assert node.snapshots.check_elapsed_seconds == 0
     async with node.running():
         await node.newest(5)
         await turns(50)
         node.clock.advance(2_000.0)
-        assert node.snapshots.check_running_s == pytest.approx(2_000)
+        assert node.snapshots.check_elapsed_seconds == pytest.approx(2_000)
         may_end.set()
         await turns(50)
-        assert (node.snapshots.verified, node.snapshots.check_running_s) == (5, 0)
+        assert (node.snapshots.verified, node.snapshots.check_elapsed_seconds) == (5, 0)
 
 
 async def test_replacing_the_snapshots_cancels_a_check_and_the_new_one_is_checked_at_once():
@@ -322,7 +322,7 @@ async def test_replacing_the_snapshots_cancels_a_check_and_the_new_one_is_checke
         await node.newest(5)
         await turns(50)
         node.apply(7)
-        async with node.snapshots.replace_all(node.machine):
+        async with node.snapshots.replace_all_snapshots(node.machine):
             assert (ended, node.indexes(), node.shelf.manifests()) == (["5"], [], [])
         await turns(50)
         assert begun == [(None, "5", True), (None, "7", False)]
@@ -409,7 +409,7 @@ async def test_reading_a_snapshot_does_not_change_it(rocks: Node, tmp_path: Path
 async def test_a_snapshot_with_an_unreadable_manifest_is_ignored_and_kept(rocks: Node, tmp_path: Path) -> None:
     rocks.apply(10)
     await rocks.snapshots.take(rocks.machine)
-    (tmp_path / "snapshots" / "10" / MANIFEST_NAME).write_bytes(b"{}")
+    (tmp_path / "snapshots" / "10" / MANIFEST_FILE_NAME).write_bytes(b"{}")
     assert DiskSnapshotStorage(tmp_path / "snapshots").manifests() == []
     assert (tmp_path / "snapshots" / "10").is_dir()
 

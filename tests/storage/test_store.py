@@ -12,7 +12,7 @@ import pytest
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage import layout, store
-from cluster.storage.kv import Delete, Family, KeyValue, KeyValueBatch, MemoryKeyValue, Put
+from cluster.storage.kv import ColumnFamily, Delete, KeyValue, KeyValueBatch, MemoryKeyValue, Put
 from cluster.storage.store import Store
 from swoosh import submission
 from swoosh.entry import Note, OutboxDeliveredItem, OutboxSkippedItem, decode_entry
@@ -63,7 +63,7 @@ def test_a_project_whose_id_begins_another_id_is_not_mixed_with_it(kv: KeyValue)
     assert gemini is not None
     path, row = ("gemini-2", "meta"), b"a stranger's row"
     batch = KeyValueBatch()
-    store._put_with_checksum(batch, *layout.row_key(path), row)
+    store._put_with_checksum(batch, *layout.build_row_key(path), row)
     kv.write(batch, sync=False)
     assert held.project("gemini") == gemini
 
@@ -75,7 +75,7 @@ def test_a_submission_is_kept_beside_the_decision_that_accepted_it(kv: KeyValue)
     assert list(held.submissions("apollo", 0)) == written
     assert list(held.submissions("apollo", written[0][0])) == written[1:]
     for seq, data in written:
-        found = msgspec.json.decode(data, type=submission.SubmissionRecord)
+        found = msgspec.json.decode(data, type=submission.SlurpSubmissionRecord)
         decided = held.decision(found.decision)
         assert decided is not None
         assert next(held.decisions("apollo", seq, 1)) == decided
@@ -89,7 +89,7 @@ def noting(held: Store, *notes: Note) -> None:
 
 def test_the_progress_of_an_outbox_is_stored_by_project_and_never_goes_back(kv: KeyValue) -> None:
     held = recorded(kv)
-    assert held.delivered_seq("bubble", "apollo") == 0
+    assert held.read_delivered_seq("bubble", "apollo") == 0
     noting(
         held,
         OutboxDeliveredItem("bubble", (("apollo", 7), ("gemini", 2))),
@@ -97,17 +97,17 @@ def test_the_progress_of_an_outbox_is_stored_by_project_and_never_goes_back(kv: 
     )
     noting(held, OutboxDeliveredItem("bubble", (("apollo", 5), ("gemini", 3))))
     for reader in (held, Store(kv)):
-        assert [reader.delivered_seq("bubble", name) for name in ("apollo", "gemini", "gemini-2")] == [7, 3, 0]
-        assert reader.delivered_seq("slurp", "apollo") == 3
+        assert [reader.read_delivered_seq("bubble", name) for name in ("apollo", "gemini", "gemini-2")] == [7, 3, 0]
+        assert reader.read_delivered_seq("slurp", "apollo") == 3
 
 
 def test_skipped_records_are_stored_with_the_admin_who_decided(kv: KeyValue) -> None:
     held = recorded(kv)
     left_out = OutboxSkippedItem("bubble", "apollo", 256, "ed25519:root", "400: too long")
     noting(held, left_out)
-    assert list(Store(kv).passed_over_records("bubble")) == [left_out]
-    assert list(Store(kv).passed_over_records("slurp")) == []
-    assert held.delivered_seq("bubble", "apollo") == 256
+    assert list(Store(kv).iterate_skipped_records("bubble")) == [left_out]
+    assert list(Store(kv).iterate_skipped_records("slurp")) == []
+    assert held.read_delivered_seq("bubble", "apollo") == 256
 
 
 def test_the_newest_hlc_covers_all_projects(kv: KeyValue) -> None:
@@ -171,15 +171,15 @@ def test_a_missing_row_is_found_by_the_state_hash() -> None:
     kv = MemoryKeyValue()
     held = recorded(kv)
     whole = held.project("apollo")
-    rows = list(kv.iterate(Family.PROJECT, *layout.prefix_range("apollo")))
+    rows = list(kv.iterate(ColumnFamily.PROJECT, *layout.build_prefix_range("apollo")))
     found = 0
     for key, value in rows:
-        overwrite(kv, Delete(Family.PROJECT, key))
+        overwrite(kv, Delete(ColumnFamily.PROJECT, key))
         try:
             assert held.project("apollo") == whole, f"{key!r} was missed"
         except CorruptDataError:
             found += 1
-        overwrite(kv, Put(Family.PROJECT, key, value))
+        overwrite(kv, Put(ColumnFamily.PROJECT, key, value))
     assert held.project("apollo") == whole
     assert found > len(rows) // 2
 
@@ -188,8 +188,8 @@ def test_a_row_copied_from_another_key_is_refused() -> None:
     """Every row is whole, but one lies where another belongs."""
     kv = MemoryKeyValue()
     held = recorded(kv)
-    (_, other), (here, _) = list(kv.iterate(Family.LEDGER))[:2]
-    overwrite(kv, Put(Family.LEDGER, here, other))
+    (_, other), (here, _) = list(kv.iterate(ColumnFamily.LEDGER))[:2]
+    overwrite(kv, Put(ColumnFamily.LEDGER, here, other))
     project_id, idem_key = layout.decode_row_path(here)
     with pytest.raises(CorruptDataError, match="ledger"):
         held.ledger(project_id, idem_key)
@@ -198,7 +198,7 @@ def test_a_row_copied_from_another_key_is_refused() -> None:
 def test_a_project_without_its_head_row_is_damaged_and_not_missing() -> None:
     kv = MemoryKeyValue()
     held = recorded(kv)
-    overwrite(kv, Delete(Family.HEAD, layout.join_key("apollo")))
+    overwrite(kv, Delete(ColumnFamily.HEAD, layout.join_key("apollo")))
     with pytest.raises(CorruptDataError, match="head row"):
         held.project("apollo")
 
@@ -213,7 +213,7 @@ def test_damage_found_by_apply_is_raised_and_not_returned_as_a_refusal() -> None
     data = told.entries[upto][2]
     assert data is not None
     assert decode_entry(data).items
-    overwrite(kv, Put(Family.HEAD, layout.join_key("apollo"), b"0000{}"))
+    overwrite(kv, Put(ColumnFamily.HEAD, layout.join_key("apollo"), b"0000{}"))
     with pytest.raises(CorruptDataError):
         machine.apply(*told.entries[upto])
 
@@ -238,7 +238,7 @@ def test_refusals_are_found_by_project_and_signer_newest_first(kv: KeyValue) -> 
 
 
 def test_a_search_in_the_refusals_is_done_in_slices(kv: KeyValue, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(store, "REJECTIONS_PER_SLICE", 3)
+    monkeypatch.setattr(store, "REFUSALS_PER_SEARCH_STEP", 3)
     held = create(kv)
     for number in range(7):
         held.record_refusal(Refused(Code.WRONG_PHASE, (str(number),), "a"), number)
@@ -254,7 +254,7 @@ def test_a_search_in_the_refusals_is_done_in_slices(kv: KeyValue, monkeypatch: p
 def test_the_number_of_stored_refusals_is_limited_even_after_a_restart(
     kv: KeyValue, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(store, "REJECTIONS_KEPT", 5)
+    monkeypatch.setattr(store, "STORED_REFUSALS_MAX", 5)
     held = create(kv)
     for number in range(12):
         held = Store(kv) if number == 7 else held
@@ -274,13 +274,20 @@ def test_refusals_change_no_hash(kv: KeyValue) -> None:
 
 def test_keys_are_unique_and_sort_like_their_parts() -> None:
     paths = [("a",), ("a", "council"), ("a", "execution", "tasks", "t\u00e9 1"), ("a-b", "meta"), ("b", "meta")]
-    keys = [layout.row_key(path)[1] for path in paths]
+    keys = [layout.build_row_key(path)[1] for path in paths]
     assert [layout.decode_row_path(key) for key in keys] == paths
     assert sorted(keys) == keys
     places = [("a", 1), ("a", 2), ("a", 256), ("a-b", 1), ("b", 70_000)]
-    assert [layout.decode_record_key(layout.record_key(*place)) for place in places] == places
-    assert sorted(layout.record_key(*place) for place in places) == [layout.record_key(*place) for place in places]
-    start, end = layout.passed_over_range("bubble")
-    assert start < layout.passed_over_key("bubble", "a", 2**63) < layout.passed_over_key("bubble", "b", 0) < end
-    assert not start <= layout.passed_over_key("slurp", "a", 1) < end
-    assert not start <= layout.delivery_key("bubble", "a") < end
+    assert [layout.decode_record_key(layout.build_record_key(*place)) for place in places] == places
+    assert sorted(layout.build_record_key(*place) for place in places) == [
+        layout.build_record_key(*place) for place in places
+    ]
+    start, end = layout.build_skipped_records_range("bubble")
+    assert (
+        start
+        < layout.build_skipped_record_key("bubble", "a", 2**63)
+        < layout.build_skipped_record_key("bubble", "b", 0)
+        < end
+    )
+    assert not start <= layout.build_skipped_record_key("slurp", "a", 1) < end
+    assert not start <= layout.build_delivery_key("bubble", "a") < end

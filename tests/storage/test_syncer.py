@@ -13,7 +13,7 @@ import pytest
 
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
-from cluster.storage.syncer import HANG_SECONDS, MemorySyncer, ThreadSyncer
+from cluster.storage.syncer import HUNG_SYNC_SECONDS, MemorySyncer, ThreadSyncer
 
 DEADLINE = 10.0
 
@@ -77,7 +77,7 @@ HANGS = """
 import asyncio, threading
 from cluster.storage import syncer
 
-syncer.HANG_SECONDS = 1
+syncer.HUNG_SYNC_SECONDS = 1
 
 async def main():
     made = syncer.ThreadSyncer()
@@ -113,7 +113,7 @@ def test_the_version_in_memory_can_be_slow() -> None:
     assert (written, told, twin.is_done()) == ([1, 2, 3], [2], True)
     clock.advance(0.0)
     assert (written, told) == ([1, 2, 3], [2, 3]), "told also of what was waited for"
-    clock.advance(HANG_SECONDS)
+    clock.advance(HUNG_SYNC_SECONDS)
     assert (written, told) == ([1, 2, 3], [2, 3])
 
 

@@ -6,7 +6,7 @@ import signal
 import pytest
 
 from chaos.live import find_free_port
-from cluster.agents.connecting import is_stopped
+from cluster.agents.connecting import are_own_nodes_stopped
 from cluster.agents.home import Home
 from cluster.agents.names import is_locked
 from cluster.chaos.programs import find_free_ports, is_listening
@@ -32,7 +32,7 @@ def home(top):
 
 
 def runs_nodes(top):
-    return is_locked(home(top).temporary_lock) or not is_stopped(home(top))
+    return is_locked(home(top).temporary_nodes_lock) or not are_own_nodes_stopped(home(top))
 
 
 def tasks(ada, top=None):

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from chaos.live import LiveCluster
-from cluster.storage.kv import Family, RocksKeyValue
+from cluster.storage.kv import ColumnFamily, RocksKeyValue
 from swoosh.client import Accepted, Client, Refused
 from tests.helpers.secrets import A20, CANARY
 
@@ -26,7 +26,7 @@ def rows(cluster: LiveCluster) -> list[tuple[Path, bytes]]:
     found = []
     for mark in cluster.directory.rglob("CURRENT"):
         kv = RocksKeyValue.open(mark.parent)
-        found += [(mark.parent, key + value) for family in Family for key, value in kv.iterate(family)]
+        found += [(mark.parent, key + value) for family in ColumnFamily for key, value in kv.iterate(family)]
         kv.close()
     return found
 

@@ -30,7 +30,7 @@ async def test_a_private_repository_of_an_organization_with_teams():
 
     async def writers(user):
         forge = place.client(token=tokens[user])
-        return [name for name in ("ada", "grace", "eve") if await forge.has_rights(name)]
+        return [name for name in ("ada", "grace", "eve") if await forge.has_write_access(name)]
 
     for member, access in (("grace", "write"), ("eve", "read")):
         units = dict.fromkeys(("repo.code", "repo.issues", "repo.pulls"), access)
@@ -100,7 +100,7 @@ async def test_the_checks_that_count_are_those_for_which_gitea_refuses_the_merge
     head, forge = place.commit("ada", "work", "a.txt"), place.client("grace")
     number = place.open_pull("ada", "work")
     place.require("main", ["CI / {lint,tests} (*)"])
-    rules = await forge.branch_rules("main")
+    rules = await forge.read_branch_rules("main")
     place.set_status(head, "failure", "CI / nightly (push)")
     place.set_status(head, "failure", "CI / tests (push)")
     assert [each.name for each in select_counted_failures(await forge.checks(head), rules)] == ["CI / tests (push)"]

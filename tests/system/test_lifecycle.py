@@ -32,7 +32,7 @@ async def test_a_node_whose_state_differs_from_its_hashes_is_damaged(found: Foun
     """A row that the head row covers is missing. No checksum of the store can detect that."""
     made = found()
     kv, batch = RocksKeyValue.open(made.get_node_directory(VICTIM) / "store"), KeyValueBatch()
-    batch.delete(*layout.row_key(("@cluster", "settings")))
+    batch.delete(*layout.build_row_key(("@cluster", "settings")))
     kv.write(batch, sync=True)
     kv.close()
     code, reason = await refusal(made)

@@ -141,7 +141,7 @@ async def test_while_no_workspace_can_be_made_no_check_is_shown_and_the_log_does
 
     await merged(story)
     await story.work("a", {"a": "text"})
-    monkeypatch.setattr("cluster.agents.workspace.factory.WorkspaceFactory.open_clean", full)
+    monkeypatch.setattr("cluster.agents.workspace.factory.WorkspaceFactory.create_clean_workspace", full)
     merger = await story.merger()
     await merger.catch_up()
     assert (await story.queue()).running is None and "No space left" in (await story.tasks())["a"].delay

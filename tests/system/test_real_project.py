@@ -97,7 +97,7 @@ async def test_an_issue_becomes_a_submission(found: Found, start: Start, tmp_pat
         let_in(cluster, node)
     cluster.start()
     await cluster.wait_until_ready()
-    url, profiles = cluster.endpoints[0], role_profiles.parse_profiles(ROLES_FILE.read_bytes())
+    url, profiles = cluster.endpoints[0], role_profiles.parse_role_profiles(ROLES_FILE.read_bytes())
     callers = Callers(url)
     able = chain.from_iterable(("--capabilities", ",".join(each.capabilities)) for each in profiles.values())
     fleet = ("--whoosh", url, "--token", TOKEN, "--count", AGENTS, "--listen", "127.0.0.1:0", *able)

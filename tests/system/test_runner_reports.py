@@ -10,7 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from chaos.bench.evidence_replay import Replay
-from cluster.agents.evidence.reporting import BYTES_MAX
+from cluster.agents.evidence.reporting import REPORT_BYTES_MAX
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.submissions.findings import get_passing_test_counts
@@ -130,7 +130,7 @@ atexit.register(lambda: %s)
     [
         ("os.remove(report)", "report_missing"),
         ("os.truncate(report, 100)", "report_unreadable"),
-        (f"open(report, 'a').write(' ' * {BYTES_MAX})", "report_unreadable"),
+        (f"open(report, 'a').write(' ' * {REPORT_BYTES_MAX})", "report_unreadable"),
     ],
 )
 async def test_with_a_missing_broken_or_huge_report_the_tests_are_unknown(spoil, kind, tmp_path, monkeypatch):

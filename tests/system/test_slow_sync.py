@@ -25,17 +25,17 @@ int fdatasync(int fd) { usleep(200000); return ((int (*)(int))dlsym(RTLD_NEXT, "
 PROGRAM = """
 import asyncio, sys
 from pathlib import Path
-from cluster.storage.kv import KeyValueBatch, Family, RocksKeyValue
+from cluster.storage.kv import KeyValueBatch, ColumnFamily, RocksKeyValue
 from cluster.storage.syncer import ThreadSyncer
 
 async def main():
     kv, syncer = RocksKeyValue.create(Path(sys.argv[1])), ThreadSyncer()
     batch, turns, told = KeyValueBatch(), 0, asyncio.Event()
-    batch.put(Family.LOG, b"key", b"value")
+    batch.put(ColumnFamily.LOG, b"key", b"value")
     assert not syncer.begin(lambda: kv.write(batch, sync=True), told.set), "nothing was synced"
     while not told.is_set():
         await asyncio.sleep(0.01)
-        kv.get(Family.META, b"key")
+        kv.get(ColumnFamily.META, b"key")
         turns += 1
     print(turns)
     syncer.close()

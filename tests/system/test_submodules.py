@@ -52,6 +52,6 @@ async def test_a_submodule_may_move_to_a_commit_of_its_remote_and_follows_a_chec
     user.sh(f"cd ../lib; echo newer > code; {COMMIT} newer")
     saved = await user.attempt("cd lib; git fetch -q; git checkout -q origin/HEAD")
     assert (user.changed(saved), saved.problems) == (["lib"], ())
-    check = await (await user.workspaces()).open_clean("check", "main", RULES)
+    check = await (await user.workspaces()).create_clean_workspace("check", "main", RULES)
     await check.checkout(saved.snapshot)
     assert inside(check, "cat lib/code lib/deep/code") == "newer\ndeep"

@@ -8,7 +8,7 @@ from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.tasks.revert import build_revert_source
-from cluster.agents.target_branch.policy.reset import backup_branch, describe_reset
+from cluster.agents.target_branch.policy.reset import describe_reset, format_backup_branch_name
 from cluster.agents.target_branch.reset import TargetResetter
 from tests.helpers.merging import Story, sure
 
@@ -35,7 +35,7 @@ async def planned(story, revision=None, *, drop=False, where=None):
 
 async def reset(story, revision=None, **how):
     resetter, plan = await planned(story, revision, **how)
-    await resetter.carry_out(plan, story.board())
+    await resetter.carry_out_reset(plan, story.board())
     return plan
 
 
@@ -46,11 +46,11 @@ async def test_the_lost_tasks_are_reopened_and_the_merger_leaves_the_target_ther
     told = "\n".join(describe_reset(plan, await story.tasks()))
     assert "2 merged tasks, to be reopened" in told and "wait for them again: d." in told and "inside a batch" in told
 
-    await resetter.carry_out(plan, story.board())
+    await resetter.carry_out_reset(plan, story.board())
     assert story.merges() == ["a"]
     await story.merge()
     assert (story.merges(), await story.states()) == (["a"], {"a": "MERGED", "b": "OPEN", "c": "OPEN", "d": "OPEN"})
-    assert story.atlas.git("rev-parse", backup_branch(story.tip)) == story.tip
+    assert story.atlas.git("rev-parse", format_backup_branch_name(story.tip)) == story.tip
 
 
 async def test_a_rewind_by_hand_stands_and_a_foreign_commit_is_listed(story):
@@ -107,13 +107,13 @@ async def test_work_that_is_merged_while_the_user_decides_is_not_discarded_unsee
     await story.work("d", {"d": "text"})
     await story.merge()
     with pytest.raises(ValueError, match="has moved meanwhile"):
-        await resetter.carry_out(plan, story.board())
+        await resetter.carry_out_reset(plan, story.board())
     assert set((await story.states()).values()) == {"MERGED"}
 
 
 @pytest.mark.parametrize("has_merger", [False, True])
 async def test_a_reset_that_was_killed_between_its_steps_is_finished_by_the_next(story, monkeypatch, has_merger):
-    monkeypatch.setattr("cluster.agents.target_branch.reset.TASKS_PER_STEP", 1)
+    monkeypatch.setattr("cluster.agents.target_branch.reset.TASKS_PER_RESET_STEP", 1)
     resetter, plan = await planned(story, "main")
     board = story.board()
     take_step = board.reset_target
@@ -124,7 +124,7 @@ async def test_a_reset_that_was_killed_between_its_steps_is_finished_by_the_next
 
     monkeypatch.setattr(board, "reset_target", killed)
     with pytest.raises(InterruptedError):
-        await resetter.carry_out(plan, board)
+        await resetter.carry_out_reset(plan, board)
     if has_merger:
         await story.merge()
     assert (await reset(story)).reopened == ("b", "c")
@@ -134,7 +134,7 @@ async def test_a_reset_that_was_killed_between_its_steps_is_finished_by_the_next
 async def test_more_tasks_than_fit_into_one_step_are_named(story):
     resetter, plan = await planned(story, "main")
     others = (f"{number:064}" for number in range(1_500))
-    await resetter.carry_out(replace(plan, reopened=(*others, *plan.reopened)), story.board())
+    await resetter.carry_out_reset(replace(plan, reopened=(*others, *plan.reopened)), story.board())
     assert set((await story.states()).values()) == {"OPEN"}
 
 

@@ -109,7 +109,10 @@ async def test_git_crypt_decrypts_and_encrypts(user, mode):
 
 
 async def refuses_only_the_draft(user, mode):
-    for workspace in (await user.open(mode), await (await user.workspaces(mode)).open_clean("gate", "main", RULES)):
+    for workspace in (
+        await user.open(mode),
+        await (await user.workspaces(mode)).create_clean_workspace("gate", "main", RULES),
+    ):
         assert inside(workspace, "git status --porcelain") == ""
         assert "no drafts" in attempt_to(workspace, f"echo DRAFT > new; {COMMIT} new").stderr
         inside(workspace, f"echo final > new; {COMMIT} new")

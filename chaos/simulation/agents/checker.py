@@ -38,7 +38,7 @@ class FakeChecker:
     async def tree(self, commit: str) -> str:
         return self._objects.commits[commit].tree
 
-    async def combine(self, base: str, commit: str, files: FileCombination) -> str:
+    async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
         old, new = self._objects.files(base), self._objects.files(commit)
         kept = {path: content for path, content in new.items() if path not in files.restored}
         restored = {path: old[path] for path in files.restored if path in old}

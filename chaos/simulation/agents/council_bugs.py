@@ -11,7 +11,7 @@ from chaos.simulation.mutants import Mutant, wrap
 from cluster.agents.councils.policy import cycle
 from cluster.agents.policy.scheduling import members
 from swoosh import catalog
-from swoosh.board_council import BoardCouncil, Obstacle
+from swoosh.board_council import BoardCouncil, ClaimObstacle
 from swoosh.regions.board import verdicts
 
 
@@ -25,13 +25,13 @@ def _let_anybody_claim() -> None:
 
 def _ignore_the_work_window() -> None:
     def make(original: Any) -> Any:
-        return lambda *arguments: None if (found := original(*arguments)) is Obstacle.WINDOW else found
+        return lambda *arguments: None if (found := original(*arguments)) is ClaimObstacle.WINDOW else found
 
-    wrap(BoardCouncil, "find_obstacle", make)
+    wrap(BoardCouncil, "find_claim_obstacle", make)
 
 
 def _accept_with_the_verdict() -> None:
-    wrap(verdicts, "is_planning", lambda _: lambda _task: True)
+    wrap(verdicts, "is_goal_being_planned", lambda _: lambda _task: True)
 
 
 def _accept_without_approvals() -> None:
@@ -55,7 +55,7 @@ def _refuse_verdicts_outside_review() -> None:
 
 
 def _wait_for_stuck_tasks() -> None:
-    wrap(cycle, "is_running", lambda _: lambda task: task.state in ("CLAIMED", "STUCK"))
+    wrap(cycle, "is_task_running", lambda _: lambda task: task.state in ("CLAIMED", "STUCK"))
 
 
 def _keep_the_old_plan() -> None:
@@ -63,7 +63,7 @@ def _keep_the_old_plan() -> None:
 
 
 def _let_every_member_review() -> None:
-    wrap(members, "_choose_reviewers", lambda _: lambda council, task, _missing: council.list_reviewers(task))
+    wrap(members, "_choose_reviewers", lambda _: lambda council, task, _missing: council.list_remaining_reviewers(task))
 
 
 _BUGS: tuple[tuple[str, str, int, str, Callable[[], None]], ...] = (

@@ -14,7 +14,7 @@ import msgspec
 
 from chaos.simulation.agents.checks import attempt_of
 from chaos.simulation.agents.truth import Act, ProgramRun, World, key_of
-from swoosh.board_council import Attendance, BoardCouncil
+from swoosh.board_council import BoardCouncil, SeatAttendance
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptOutcome, AttemptRole, BoardTask, ProjectRegions, TaskState
 from swoosh.wal import WalRecord
@@ -175,20 +175,24 @@ class CouncilChecks:
         """Check that the cycle moves. ``spare_roles`` are the roles that running agents without a seat would take."""
         world, board = self._world, self._world.board
         self._note_seats(council)
-        if council.is_held or council.needs_person(board.rules) or not council.is_elected:
+        if council.is_held or council.is_waiting_for_person(board.rules) or not council.is_elected:
             self._moved_at = world.now
         if world.calm_seconds(max(self._moved_at, self._seats_changed_at)) < STANDSTILL_SECONDS:
             return
         if council.has_new_members and council.phase != "REVERB":
             self._broken(CouncilRule.CHANGES_LOSE_NOTHING, "other members are seated, and the old plan stays")
         for seat in council.seats:
-            if seat.attendance is Attendance.ABSENT and {None, seat.role} & set(spare_roles) and not council.removed:
+            if (
+                seat.attendance is SeatAttendance.ABSENT
+                and {None, seat.role} & set(spare_roles)
+                and not council.removed
+            ):
                 self._broken(CouncilRule.CHANGES_LOSE_NOTHING, f"{seat.agent} stays absent, and keeps its seat")
         last_run = max((world.now if run.is_running else run.ended or run.began for run in world.runs), default=0.0)
         is_idle = world.now > max(last_run, *(run.ended for run in world.check_runs), 0.0) + STANDSTILL_SECONDS
         is_late = council.plan is not None and council.now_ms > council.deadline_ms + STANDSTILL_SECONDS * 1000
         for name, task in board.tasks.items() if is_idle or is_late else ():
-            if council.is_approved(task, board.rules):
+            if council.is_submission_approved(task, board.rules):
                 self._broken(CouncilRule.NOTHING_HOLDS_UP, f"{name} is approved, and the cycle stays in {self._phase}")
 
     def at_the_end(self) -> None:

@@ -15,7 +15,7 @@ from chaos.simulation.agents.repository import Clone
 from chaos.simulation.agents.truth import BASE, PROJECT, TARGET, World
 from cluster.agents.councils.driver import CouncilDriver
 from cluster.agents.councils.policy.seats import PRESENT_SECONDS
-from cluster.agents.councils.seats import Member, SeatKeeper
+from cluster.agents.councils.seats import LocalCouncilMember, SeatKeeper
 from cluster.agents.interfaces import AgentIdentity, RemoteUnavailable, SetupFailed
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent
 from cluster.agents.runner.reviewer import Reviewer
@@ -53,7 +53,7 @@ class MemberProcess(PoolProcess):
 
     def __init__(self, terminal: MemberTerminal) -> None:
         super().__init__(terminal)
-        self._member = Member(terminal.name, terminal.wanted_role)
+        self._member = LocalCouncilMember(terminal.name, terminal.wanted_role)
         self._world.members |= dict.fromkeys(terminal.agents, terminal.name)
 
     def _create_agents(self, pool: LocalAgentPool) -> list[PoolAgent]:
@@ -71,7 +71,7 @@ class MemberProcess(PoolProcess):
         return [
             pool.shared.relay_board_changes(self._client(key, "news"), PROJECT, self.clock),
             self._client(key, "presence").announce(key, valid_ms=PRESENT_SECONDS * 1000),
-            SeatKeeper(self._member, board, self.clock, pool.say, pool.shared.note_seat_change).run(),
+            SeatKeeper(self._member, board, self.clock, pool.say, pool.shared.handle_council_role_change).run(),
         ]
 
 

@@ -27,7 +27,7 @@ from chaos.simulation.plan import Plan, Step
 from chaos.simulation.run import Result
 from cluster.agents.home import AGENT_ROLES
 from cluster.node.automatic_votes import build_council_inputs
-from swoosh.board_council import Attendance, BoardCouncil
+from swoosh.board_council import BoardCouncil, SeatAttendance
 from swoosh.catalog import SharedRegistry
 from swoosh.client import Board, Client, ClientError, FactAccepted
 from swoosh.council_description import describe_council
@@ -255,7 +255,7 @@ class CouncilSimulation(AgentSimulation):
 
     def _is_at_rest(self) -> bool:
         council = self._council
-        is_present = all(seat.attendance is Attendance.AVAILABLE for seat in council.members)
+        is_present = all(seat.attendance is SeatAttendance.AVAILABLE for seat in council.members)
         is_ready = council.is_elected and not council.is_held and council.has_passed_trial(self._world.board.rules)
         return is_present and is_ready and super()._is_at_rest()
 

@@ -149,10 +149,10 @@ class FakeForge:
     async def repository(self) -> ForgeRepository:
         return ForgeRepository(_URL, BASE, BOT, may_push=True, has_issues=False)
 
-    async def has_rights(self, login: str) -> bool:
+    async def has_write_access(self, login: str) -> bool:
         return login in (BOT, MAINTAINER)
 
-    async def branch_rules(self, branch: str) -> BranchRules:
+    async def read_branch_rules(self, branch: str) -> BranchRules:
         async with self._call("branch_rules"):
             return BranchRules()
 

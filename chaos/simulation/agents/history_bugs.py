@@ -46,12 +46,12 @@ def overlook_copies(patch: Patch = wrap) -> None:
     async def search(*_: object) -> TakenWorkMatches:
         return TakenWorkMatches({}, set())
 
-    patch(comparison.BranchComparer, "_run_search", lambda _: search)
+    patch(comparison.BranchComparer, "_run_taken_work_search", lambda _: search)
 
 
 def stay_after_a_squash(patch: Patch = wrap) -> None:
     """A branch with copies of work is not followed."""
-    _decide(patch, lambda step: decision.KeepTarget() if isinstance(step, decision.MergeCopies) else step)
+    _decide(patch, lambda step: decision.KeepTarget() if isinstance(step, decision.MergeBranchWithCopies) else step)
 
 
 def _decide(patch: Patch, change: Callable[[decision.FollowingDecision], decision.FollowingDecision]) -> None:

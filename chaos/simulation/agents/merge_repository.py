@@ -115,7 +115,7 @@ class FakeMergeRepository:
                     if self._objects.contains(tip, commit):
                         del self._clone.branches[name]
 
-    async def former_commits(self, branch: str) -> set[str]:
+    async def find_former_commits(self, branch: str) -> set[str]:
         async with self._call("former_commits"):
             if self.is_remote:
                 return set()

@@ -15,7 +15,7 @@ from chaos.simulation.agents import forge_bugs, history_bugs, pushes
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.agents.evidence import examiner
-from cluster.agents.evidence.policy.conclusions import NOT_RUN
+from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.merge_queue import driver
 from cluster.agents.merge_queue.batches import BatchTester
@@ -23,7 +23,7 @@ from cluster.agents.merge_queue.driver import MergeQueueDriver
 from cluster.agents.merge_queue.failure_reasons import FailureExplainer
 from cluster.agents.merge_queue.policy import decision as queue_policy
 from cluster.agents.merge_queue.policy.decision import (
-    BlameFirst,
+    BlameFirstCandidate,
     CheckBatch,
     CheckTarget,
     MergeBatch,
@@ -104,7 +104,7 @@ def _charge_for_a_limit() -> None:
 
 
 def _charge_for_each_lost_lease() -> None:
-    wrap(returns, "LOST_LEASES_FREE", lambda _: 0)
+    wrap(returns, "FREE_LOST_LEASES_MAX", lambda _: 0)
 
 
 def _fail_for_free() -> None:
@@ -186,7 +186,7 @@ def _blame_the_neighbour(
     decision: QueueDecision, candidates: Sequence[MergeCandidate], results: RecordedCheckResults
 ) -> QueueDecision:
     failures = results.list_recent_failures(candidates[1].tree) if candidates[1:] else []
-    return BlameFirst(failures[-1]) if failures and decision == CheckBatch(1) else decision
+    return BlameFirstCandidate(failures[-1]) if failures and decision == CheckBatch(1) else decision
 
 
 @_decides
@@ -194,7 +194,7 @@ def _blame_after_one_failure(
     decision: QueueDecision, candidates: Sequence[MergeCandidate], results: RecordedCheckResults
 ) -> QueueDecision:
     failures = results.list_recent_failures(candidates[0].tree)
-    return BlameFirst(failures[-1]) if failures and results.has_passed(results.target) else decision
+    return BlameFirstCandidate(failures[-1]) if failures and results.has_tree_passed(results.target) else decision
 
 
 @_decides
@@ -204,7 +204,7 @@ def _blame_without_a_passing_parent(
     failures = results.list_recent_failures(candidates[0].tree)
     if not failures or not isinstance(decision, CheckTarget):
         return decision
-    return BlameFirst(failures[-1]) if failures[1:] else CheckBatch(1)
+    return BlameFirstCandidate(failures[-1]) if failures[1:] else CheckBatch(1)
 
 
 @_decides
@@ -334,7 +334,7 @@ def _accept_each_plan() -> None:
     def finish_task(c: catalog.Context) -> Mapping[str, Any]:
         board, name = original(c)["tasks"], c.inputs.task
         task = board.entries[name]
-        if submissions.PLAN_HOLD not in (task.holds or ()):
+        if submissions.PLAN_HOLD_REASON not in (task.holds or ()):
             return {"tasks": board}
         board = replace_tasks(board, [(name, structs.replace(task, state="ACCEPTED"))])
         return {"tasks": goals.add_planned_tasks(board, name, task.goal.proposal, c.now_ms, by_operator=False)}
@@ -343,7 +343,7 @@ def _accept_each_plan() -> None:
 
 
 def _lose_a_proposed_task() -> None:
-    wrap(goals, "convert_drafts", lambda original: lambda drafts: original(drafts[:1]))
+    wrap(goals, "convert_to_proposed_tasks", lambda original: lambda drafts: original(drafts[:1]))
 
 
 def _keep_the_faults_back() -> None:
@@ -357,15 +357,15 @@ def _correct_for_ever() -> None:
 def _review_failing_work() -> None:
     def make(original: Any) -> Any:
         async def check(*given: object) -> object:
-            return NOT_RUN, (await original(*given))[1]
+            return NOT_RUN_RESULT, (await original(*given))[1]
 
         return check
 
-    wrap(examiner.Examiner, "_check_base_and_work", make)
+    wrap(examiner.SubmissionExaminer, "_check_base_and_work", make)
 
 
 def _repeat_beside_others() -> None:
-    wrap(examiner.Examiner, "_run", lambda original: lambda *given, **_: original(*given, alone=False))
+    wrap(examiner.SubmissionExaminer, "_run", lambda original: lambda *given, **_: original(*given, alone=False))
 
 
 def _of(guarantee: Guarantee, *bugs: tuple[str, int, str, Callable[[], None]]) -> dict[str, Mutant]:
@@ -412,7 +412,7 @@ MUTANTS = {
             "keep-the-output-back",
             33,
             "the agent is not told why",
-            _always(examiner, "_make_failure", examiner.ExaminationFailure("no")),
+            _always(examiner, "_build_examination_failure", examiner.ExaminationFailure("no")),
         ),
     ),
     **_of(
@@ -526,7 +526,12 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.LABELS,
-        ("ignore-labels", 3, "a worker takes the tasks of other pools", _always(PresentWorkers, "may_take", True)),
+        (
+            "ignore-labels",
+            3,
+            "a worker takes the tasks of other pools",
+            _always(PresentWorkers, "may_pool_take_task", True),
+        ),
     ),
     **_of(
         Guarantee.BUDGETS,
@@ -545,7 +550,7 @@ MUTANTS = {
             "never-stop",
             8,
             "running programs ignore budgets and the pause",
-            _always(supervision, "_find_stop_reason", None),
+            _always(supervision, "_decide_pause_or_budget_stop", None),
         ),
         ("report-usage-late", 4118, "no heartbeat comes early", _always(supervision, "is_usage_report_due", False)),
     ),

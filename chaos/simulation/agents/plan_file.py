@@ -130,7 +130,7 @@ class FakePlanFiles:
     def stamp(self, plans: Iterable[Path]) -> object:
         return self.file.writes, self.file.rebase_until, self.file.is_rebasing
 
-    async def copy_of(self, path: Path, name: str) -> PlanSnapshot:
+    async def take_plan_snapshot(self, path: Path, name: str) -> PlanSnapshot:
         content = self.file.text.encode()
         await self.pause()
         return PlanSnapshot({".": content}, "main", is_committed=True)
@@ -138,7 +138,7 @@ class FakePlanFiles:
     async def is_on_other_branch(self, now: PlanSnapshot, before: PlanSnapshot) -> bool:
         return False
 
-    async def why_unsettled(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
+    async def explain_why_not_syncable(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
         return "a rebase is in progress" if self.file.is_rebasing else None
 
 

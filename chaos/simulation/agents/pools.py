@@ -16,7 +16,7 @@ from chaos.simulation.agents.programs import Account, ScriptedLauncher
 from chaos.simulation.agents.pull_workspaces import FakeForgeRepository
 from chaos.simulation.agents.pushes import ScanningRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
-from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import AgentIdentity, AgentJob
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions
@@ -95,7 +95,9 @@ class PoolProcess(Process):
             SeededEntropy(f"{self._context.plan.seed}/{self._name}"),
         )
         options = PoolOptions(terminal.lease, labels=terminal.labels, evidence=terminal.evidence)
-        examiner = Examiner(FakeChecker(self._world, repository, self.clock, self._name, self.life), options.evidence)
+        examiner = SubmissionExaminer(
+            FakeChecker(self._world, repository, self.clock, self._name, self.life), options.evidence
+        )
         pool = LocalAgentPool(
             launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner
         )

@@ -23,7 +23,7 @@ class FakePullCommits:
         self.signed: set[str] = set()
         self.receipts: list[CommitChange] = []
 
-    async def signing_settings(self) -> SigningSettings:
+    async def read_signing_settings(self) -> SigningSettings:
         return self.settings
 
     async def choose_accepted_message(

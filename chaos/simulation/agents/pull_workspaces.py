@@ -22,7 +22,7 @@ from cluster.agents.interfaces import (
 from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
 from cluster.agents.policy.tasks.unmerged_dependencies import (
     DEPENDENCIES_TRAILER_KEY,
-    DeliveredWork,
+    PullRequestCommitRange,
     format_start_commit_message,
 )
 from swoosh.state import TaskRules
@@ -98,7 +98,7 @@ class Earlier(NamedTuple):
     resumed: ResumedWork | None
 
 
-def with_dependencies(objects: Objects, base: str, work: Sequence[DeliveredWork]) -> str:
+def with_dependencies(objects: Objects, base: str, work: Sequence[PullRequestCommitRange]) -> str:
     """One commit on top of ``base`` with this work. Raises DependenciesUnfit."""
     files = objects.files(base)
     for each in work:

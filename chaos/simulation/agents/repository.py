@@ -30,7 +30,7 @@ from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.policy.submissions.gate_rules import FileChange, GateContext, TreeEntryKind
 from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
-from cluster.agents.workspace.records import SubmissionRecord
+from cluster.agents.workspace.records import WorkspaceSubmissionRecord
 from swoosh.state import TaskRules
 
 IGNORED = "data/"
@@ -109,7 +109,7 @@ class FakeWorkspace:
     def __post_init__(self) -> None:
         self._clone = self.repository.clone
         self._began_with = dict(self.files)
-        self._submitted: SubmissionRecord | None = None
+        self._submitted: WorkspaceSubmissionRecord | None = None
         self._clone.workspaces.append(self)
 
     @property
@@ -135,8 +135,8 @@ class FakeWorkspace:
     async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
         return False
 
-    def note_submission(self, saved: SavedWork, commit: str) -> None:
-        self._submitted = SubmissionRecord(commit, saved.head, saved.snapshot, saved.tree)
+    def record_published_submission(self, saved: SavedWork, commit: str) -> None:
+        self._submitted = WorkspaceSubmissionRecord(commit, saved.head, saved.snapshot, saved.tree)
 
     def stash(self) -> None:
         """Move all changes to a commit that is not checked out, as `git stash --include-untracked` does."""

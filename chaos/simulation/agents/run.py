@@ -64,7 +64,7 @@ from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.submissions.unpushed import is_push_due
-from cluster.agents.receipts.registry import build_registration
+from cluster.agents.receipts.registry import build_identity_registration
 from cluster.agents.runner.pusher import SubmissionPusher
 from swoosh import budgets
 from swoosh.catalog import SharedRegistry
@@ -225,7 +225,7 @@ class AgentSimulation(Simulation):
         identities = {key_of(name).principal: name for name in names}
         self._agents |= identities
         admin = self._nodes.client(f"admin/{names[0]}", self._context.client_keys["admin"])
-        entries = [build_registration(admin, key, Identity(name, roles)) for key, name in identities.items()]
+        entries = [build_identity_registration(admin, key, Identity(name, roles)) for key, name in identities.items()]
         outcomes = await admin.batch([Draft("IDENTITY_ADDED", project=CLUSTER, **each) for each in entries])
         assert all(isinstance(each, Accepted) for each in outcomes), outcomes
 

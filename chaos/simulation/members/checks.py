@@ -12,7 +12,7 @@ from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Process
 from cluster.raft.driver import Role
 from cluster.storage import layout
-from cluster.storage.kv import Family, MemoryTables
+from cluster.storage.kv import ColumnFamily, MemoryTables
 from swoosh.machine import Applied
 from swoosh.regions.members import CANCELLED, SEALED
 
@@ -77,5 +77,5 @@ class MemberChecks(Checks):
 
 
 def _epoch_on(disk: MemoryTables) -> int:
-    stored = disk.get(Family.META, layout.EPOCH)
+    stored = disk.get(ColumnFamily.META, layout.EPOCH_KEY)
     return 1 if stored is None else layout.decode_number(stored[-8:])

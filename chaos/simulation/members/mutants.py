@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.http import peer_app
 from cluster.node.address_book import AddressBook
-from cluster.node.catch_up import CatchUp, FetchedEntries
-from cluster.node.change_readiness import ChangeReadiness
+from cluster.node.catch_up import FetchedEntries, LogCatchUp
+from cluster.node.change_readiness import MemberChangeReadiness
 from cluster.node.leader_work import LeaderWork
 from cluster.raft import journal
 from cluster.raft.driver import Raft
@@ -80,7 +80,7 @@ def _keep_the_seal() -> None:
     def make(serve_entries: Any) -> Any:
         return lambda self, *asked: FetchedEntries([], 0) if self._greetings.is_removed else serve_entries(self, *asked)
 
-    wrap(CatchUp, "serve_entries", make)
+    wrap(LogCatchUp, "serve_entries", make)
 
 
 def _reuse_names() -> None:
@@ -97,13 +97,13 @@ def _skip_keys(revoked: bool) -> None:
     def make(original: Any) -> Any:
         return lambda *given: (each for each in original(*given) if each[1].revoked != revoked)
 
-    wrap(members, "_list_identity_changes", make)
+    wrap(members, "_iter_identity_changes", make)
 
 
 MUTANTS = {
     "seal-before-catching-up": Mutant(
         "a change is sealed although a next member is not ready",
-        _instead(ChangeReadiness, "find_objection", _nothing),
+        _instead(MemberChangeReadiness, "find_objection", _nothing),
         NEVER_READY,
     ),
     "vote-while-catching-up": Mutant(

@@ -16,7 +16,7 @@ from chaos.simulation.members.plan import Stage
 from chaos.simulation.node import NodeProcess
 from chaos.simulation.plan import Plan, Step
 from chaos.simulation.run import RECOVERY_SECONDS, Result, Simulation
-from cluster.storage.snapshot_server import LOAN_SECONDS
+from cluster.storage.snapshot_server import LOAN_TIMEOUT_SECONDS
 from swoosh.machine import Applied
 from swoosh.regions.members import CANCELLED, FINISHED, SEALED
 
@@ -66,7 +66,7 @@ class MemberSimulation(Simulation):
 
     def _recover(self) -> None:
         for change in self._changes:
-            self._until(change.done, RECOVERY_SECONDS + LOAN_SECONDS, "a change of members did not end")
+            self._until(change.done, RECOVERY_SECONDS + LOAN_TIMEOUT_SECONDS, "a change of members did not end")
             change.result()
         super()._recover()
 

@@ -32,7 +32,7 @@ def _tolerate_each_short_gap() -> None:
 
         return find_expiry
 
-    wrap(observed_time, "find_expiry", make)
+    wrap(observed_time, "compute_retention_cutoff", make)
 
 
 def _refuse_changes_of_members() -> None:
@@ -42,12 +42,12 @@ def _refuse_changes_of_members() -> None:
 
         return is_repair
 
-    wrap(disk_check, "is_repair", make)
+    wrap(disk_check, "may_use_disk_reserve", make)
 
 
 def _wait_for_members_with_low_disks() -> None:
     slowness: Any = vars(DiskMonitor)["slowness"]
-    DiskMonitor.slowness = property(lambda self: slowness.fget(self) or ("low" if self.is_low else None))  # type: ignore[method-assign, assignment]
+    DiskMonitor.slow_sync_problem = property(lambda self: slowness.fget(self) or ("low" if self.is_low else None))  # type: ignore[method-assign, assignment]
 
 
 MUTANTS: dict[str, Mutant] = {

@@ -16,18 +16,18 @@ from chaos.simulation.operations.plan import LARGE_MACHINES
 from chaos.simulation.plan import Plan, Step
 from chaos.simulation.retention.checks import ERASED_TEXTS, REMOVED_AFTER_JUMP
 from chaos.simulation.run import RECOVERY_SECONDS, Result
-from cluster.storage.snapshot_server import LOAN_SECONDS
+from cluster.storage.snapshot_server import LOAN_TIMEOUT_SECONDS
 from swoosh.client import Accepted, Refused, Rejected, Unavailable
 from swoosh.machine import Applied
-from swoosh.observed_time import ACCEPTED
+from swoosh.observed_time import GAPS_ACCEPTED_TRANSITION
 from swoosh.proposal import CLUSTER
 from swoosh.regions.members import FINISHED
 
 REPAIRED, REFUSED_GAP = "clusters with low disks that were repaired", "refused confirmations of another gap"
-EXPECTED = (REMOVED_AFTER_JUMP, ACCEPTED, REFUSED_GAP, REPAIRED, ERASED_TEXTS, FINISHED)
+EXPECTED = (REMOVED_AFTER_JUMP, GAPS_ACCEPTED_TRANSITION, REFUSED_GAP, REPAIRED, ERASED_TEXTS, FINISHED)
 PROJECT = "large"
 """The project that the operator erases to make room."""
-REPAIR_SECONDS = 4 * (RECOVERY_SECONDS + LOAN_SECONDS)
+REPAIR_SECONDS = 4 * (RECOVERY_SECONDS + LOAN_TIMEOUT_SECONDS)
 
 
 def run(plan: Plan) -> Result:
@@ -52,14 +52,18 @@ class OperationsSimulation(MemberSimulation):
 
     def _on_entry(self, process: NodeProcess, applied: Applied) -> None:
         super()._on_entry(process, applied)
-        self._happened.update(ACCEPTED for record, _ in applied.records if record.transition_name == ACCEPTED)
+        self._happened.update(
+            GAPS_ACCEPTED_TRANSITION
+            for record, _ in applied.records
+            if record.transition_name == GAPS_ACCEPTED_TRANSITION
+        )
 
     async def _accept_gaps(self, *, is_wrong: bool) -> None:
         """Accept the gaps that a node reports, or try it with gaps that are a little longer."""
         with suppress(Unavailable, Rejected):
             known = (await self._clients.client(CLIENT, "admin").health())["time_gaps"]
             gaps = [{**gap, "end_ms": gap["end_ms"] + is_wrong} for gap in known]
-            outcome = await self.operator.propose(ACCEPTED, {"gaps": gaps}) if gaps else None
+            outcome = await self.operator.propose(GAPS_ACCEPTED_TRANSITION, {"gaps": gaps}) if gaps else None
             if is_wrong and isinstance(outcome, Accepted):
                 self._checks.broken("another gap accepted", str(gaps))
             self._happened[REFUSED_GAP] += is_wrong and isinstance(outcome, Refused)

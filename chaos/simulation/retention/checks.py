@@ -19,7 +19,7 @@ from cluster.integrity import stored
 from cluster.integrity.archive_check import ArchiveCheck
 from cluster.storage import archive, layout
 from cluster.storage.history import HistoryEntry
-from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
+from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
 from swoosh.entry import NOTE_TYPES, SignedBatchItem
@@ -98,7 +98,7 @@ class RetentionChecks:
         host = process.host
         if applied.removals and not host.damaged and (manifests := host.shelf.manifests()):
             index = manifests[-1].last_applied_index
-            self._snapshots.setdefault(index, host.shelf.get_copy(index))
+            self._snapshots.setdefault(index, host.shelf.get_store_copy(index))
 
     def on_repeated(self, project: str) -> None:
         """A retry was answered with the outcome of its first attempt."""
@@ -145,7 +145,7 @@ class RetentionChecks:
         project, archived = step.project, dict[int, bytes]()
         if needs_archive := self._policy(project).archive:
             writers = [archive.ArchivingCluster(self._context.cluster_id)]
-            found = archive.read_steps(self._systems.archive, writers, project, self._removed[project] + 1)
+            found = archive.read_archived_steps(self._systems.archive, writers, project, self._removed[project] + 1)
             archived = {each.seq: each.step.record for each in found}
         for record, data in leaving:
             self._check_age(step, _place(record), _stamp_ms(record))
@@ -158,7 +158,7 @@ class RetentionChecks:
     def _check_tasks(self, step: WalRecord, names: Sequence[str]) -> None:
         project, folder = step.project, self._systems.archive
         files = archive.list_task_files(folder, self._context.cluster_id, project)
-        archived = {name for _, path in files for name in archive.read_tasks(folder, path)}
+        archived = {name for _, path in files for name in archive.read_archived_tasks(folder, path)}
         for name in names:
             self._check_age(step, f"task {name} of {project}", self._finished_ms.get((project, name), _stamp_ms(step)))
             if self._policy(project).archive and name not in archived:
@@ -181,7 +181,7 @@ class RetentionChecks:
 
     def at_the_end(self, hosts: Sequence[NodeHost], applied: Mapping[int, Applied], rows: Mapping[int, bytes]) -> None:
         """``hosts`` are the members, ``applied`` has what each entry has changed, and ``rows`` its row in the log."""
-        found = stored.open_for_check(hosts[0].kv, self._context.chart)
+        found = stored.open_store_for_check(hosts[0].kv, self._context.chart)
         for fault in self._wrong_rows(found.store):
             self._broken("removed otherwise", f"{hosts[0].name}: {fault}")
         for host in hosts:
@@ -201,7 +201,7 @@ class RetentionChecks:
                 is_kept, keeper = record.seq > self._removed[project], self._kept_keys.get((project, record.idem_key))
                 if store.record(project, record.seq) != (data if is_kept else None):
                     yield f"{_place(record)} is {'missing or differs' if is_kept else 'still there'}"
-                if (store.decision_at(project, record.seq) is not None) != is_kept:
+                if (store.read_decision_by_seq(project, record.seq) is not None) != is_kept:
                     yield f"the Decision Record of {_place(record)} is {'missing' if is_kept else 'still there'}"
                 key = store.ledger(project, record.idem_key)
                 if (key and key.seq) != (keeper and keeper.seq):
@@ -252,7 +252,7 @@ class RetentionChecks:
 def _entries(rows: Mapping[int, bytes]) -> list[HistoryEntry]:
     log, batch = MemoryKeyValue(), KeyValueBatch()
     for index, row in rows.items():
-        batch.put(Family.LOG, layout.encode_number(index), row)
+        batch.put(ColumnFamily.LOG, layout.encode_number(index), row)
     log.write(batch, sync=True)
     return list(stored.read_log(log, min(rows), max(rows)))
 

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from chaos.simulation.mutants import Mutant, wrap
 from chaos.simulation.process import CURRENT
 from cluster.integrity.replay import LogReplay
-from cluster.node.cleanup import Cleanup
-from cluster.providers.remover import Remover
+from cluster.node.cleanup import ErasureCleanup
+from cluster.providers.remover import ExpiredDataRemover
 from cluster.storage.store import Store
 from swoosh import catalog, limits, reducer, retention
 from swoosh.hlc import ZERO_HLC
@@ -84,11 +84,11 @@ def _remove_before_the_archive() -> None:
     async def archive(self: Any, leadership: Any, file: Any) -> None:
         await self._archiver.write(file, leadership.clock)
 
-    Remover._write_archive_file = archive  # type: ignore[method-assign]
+    ExpiredDataRemover._write_archive_file = archive  # type: ignore[method-assign]
 
 
 def _remove_before_the_sinks() -> None:
-    Remover._last_delivered_seq = lambda self, project_id, first: limits.INTEGER_MAX  # type: ignore[method-assign]
+    ExpiredDataRemover._find_last_delivered_seq = lambda self, project_id, first: limits.INTEGER_MAX  # type: ignore[method-assign]
 
 
 def _skip_the_cleanup_on_one_node() -> None:
@@ -102,7 +102,7 @@ def _skip_the_cleanup_on_one_node() -> None:
 
         return clean_up
 
-    wrap(Cleanup, "_clean_up", make)
+    wrap(ErasureCleanup, "_clean_up", make)
 
 
 MUTANTS: dict[str, Mutant] = {

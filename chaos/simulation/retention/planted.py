@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from chaos.simulation.node import NodeHost
-from cluster.storage.kv import Family, KeyValue
+from cluster.storage.kv import ColumnFamily, KeyValue
 
 
 def text_of(project: str) -> str:
@@ -18,8 +18,10 @@ def places(host: NodeHost, project: str) -> Iterator[str]:
     text = text_of(project).encode()
     yield from (f"the store's {family.value}" for family in _families(host.kv, text))
     for index in (manifest.last_applied_index for manifest in host.shelf.manifests()):
-        yield from (f"{family.value} of snapshot {index}" for family in _families(host.shelf.get_copy(index), text))
+        yield from (
+            f"{family.value} of snapshot {index}" for family in _families(host.shelf.get_store_copy(index), text)
+        )
 
 
-def _families(kv: KeyValue, text: bytes) -> list[Family]:
-    return [family for family in Family if any(text in key or text in value for key, value in kv.iterate(family))]
+def _families(kv: KeyValue, text: bytes) -> list[ColumnFamily]:
+    return [family for family in ColumnFamily if any(text in key or text in value for key, value in kv.iterate(family))]

@@ -30,8 +30,9 @@ class InvalidActionInput(ActionError):
 
 
 class ActionNotAccepted(ActionError):
-    """The cluster has refused a step, or its outcome is unknown. ``progress`` describes the steps completed before
-    it.
+    """Reports that the cluster has refused a step of an action, or that the step's outcome is unknown.
+
+    ``progress`` describes the steps that the action had already completed.
     """
 
     def __init__(self, outcome: Refused | Unknown, progress: str = "") -> None:
@@ -51,9 +52,9 @@ class ActionResult(NamedTuple):
 
 
 class ForgeOrigin(NamedTuple):
-    """Identifies the forge user (``by``) and the forge ``events`` that request an action.
+    """Identifies the forge user (``by``) who requests an action, and the forge ``events`` that contain the request.
 
-    ``task`` is the state of the task against which the events were evaluated.
+    ``task`` is the task as it was when those events were evaluated.
     """
 
     by: str
@@ -63,9 +64,10 @@ class ForgeOrigin(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ActionSender:
-    """Sends an action as the owner of the board's key or, with ``at_forge``, as a helper on behalf of a forge user.
+    """Sends the steps of a person's action to the cluster, signed with the key that the client ``board`` uses.
 
-    An action that is repeated with the same ``idem_key`` is applied only once.
+    If ``at_forge`` is set, a helper sends the steps on behalf of that forge user. An action that is repeated with the
+    same ``idem_key`` is applied only once.
     """
 
     board: Board
@@ -73,15 +75,19 @@ class ActionSender:
     at_forge: ForgeOrigin | None = None
 
     async def find_task(self, task: str) -> BoardTask | None:
-        """Return one task without fetching the whole board."""
+        """Return the task with the id ``task`` without fetching the whole board, or None if there is no such task.
+
+        For an action from a forge, return the task stored in ``at_forge``.
+        """
         return self.at_forge.task if self.at_forge else (await self.board.excerpt(task)).board.tasks.get(task)
 
     async def send_steering_step(
         self, task: str, text: str, own_step: Callable[..., Awaitable[Outcome]], relayed: SteeringAction
     ) -> Outcome:
-        """Send ``own_step``.
+        """Send a step that steers a task, such as a message or a retry, by calling ``own_step``.
 
-        For a forge user, send the ``relayed`` step instead, which also names the user and records their events.
+        If a forge user has requested the action, send the ``relayed`` step instead, which also names that user and
+        records their forge events.
         """
         if self.at_forge is None:
             return await own_step(task, text, idem_key=self.idem_key)

@@ -27,11 +27,14 @@ COUNCIL_VERDICT_TRANSITION = "EXECUTION_APPROVAL_RECORDED"
 VERDICTS_PER_REQUEST_MAX = limits.ENTRY_PROPOSALS_MAX
 _SEND_ATTEMPTS_MAX = 4
 _LOST_RACE_CODES = (Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE)
-"""These refusal codes mean that another step, such as a member's verdict, was applied first."""
+"""Lists the refusal codes which mean that a competing step, such as a council member's verdict, was applied first."""
 
 
 class ReviewWindowClosed(ActionError):
-    """Nothing was recorded, because the review window is closed. The caller can retry after ``wait_ms``."""
+    """Reports that no verdict was recorded, because the council's review window is closed.
+
+    The caller can retry after ``wait_ms`` milliseconds.
+    """
 
     def __init__(self, opens_in_ms: int) -> None:
         self.wait_ms = max(1, opens_in_ms)
@@ -48,7 +51,9 @@ class CouncilVerdict(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class RecordCouncilVerdicts(BoardAction, frozen=True):
-    """Records verdicts in one log entry, so that the first rejection does not end the review before the others."""
+    """Records verdicts on a council's tasks in one log entry, so that the first rejection does not end the review
+    before the other verdicts are recorded.
+    """
 
     project: str
     verdicts: tuple[CouncilVerdict, ...]
@@ -122,7 +127,10 @@ class RecordCouncilVerdicts(BoardAction, frozen=True):
 
 
 class _ObsoleteVerdict(Exception):
-    """A verdict can no longer be recorded. The other verdicts are still recorded."""
+    """Reports that one verdict can no longer be recorded, because its task no longer awaits it.
+
+    The other verdicts of the same request are still recorded.
+    """
 
 
 def _summarize_verdicts(verdicts: list[CouncilVerdict]) -> str:

@@ -34,9 +34,9 @@ class AddGoal(BoardAction, frozen=True):
 
 
 class AcceptPlan(BoardAction, frozen=True):
-    """Accepts the proposed plan that ``commit`` identifies.
+    """Accepts the plan that an agent has proposed for the goal ``task``. ``commit`` identifies the proposal.
 
-    If ``tasks`` is given, this edited task list is added instead.
+    If ``tasks`` is given, that edited task list is added to the board instead of the proposed tasks.
     """
 
     task: str
@@ -54,7 +54,7 @@ class AcceptPlan(BoardAction, frozen=True):
         return ActionResult(outcome, "The plan is accepted, and its tasks are on the board.", self.task)
 
 
-async def add_goal_once(board: Board, goal: NewGoal) -> BoardTask:
+async def add_goal_if_missing(board: Board, goal: NewGoal) -> BoardTask:
     """Add the goal unless the board already has it, and return its task.
 
     With ``auto_accept``, also accept a pending proposal.

@@ -40,8 +40,9 @@ class MessageAgent(BoardAction, frozen=True):
 
 
 class AnswerQuestion(BoardAction, frozen=True):
-    """Answers the question with which an attempt has ended. With ``for_all``, the agents of all tasks get the
-    answer.
+    """Answers the question that an agent asked at the end of its attempt at a task.
+
+    With ``for_all``, the agents of all tasks get the answer.
     """
 
     task: str
@@ -75,7 +76,7 @@ class AnswerAgentRequest(BoardAction, frozen=True):
         request = found.request if is_current else None  # if not, the statechart says what has become of it
         if self.for_all and request and request.kind == RequestKind.PERMISSION:
             raise ActionError("a permission holds for one attempt only; leave out --for-all")
-        chosen = self._resolve_choice(request.choices if request else ())
+        chosen = self._resolve_answer_to_choice(request.choices if request else ())
 
         async def step(task: str, answer: str, idem_key: str | None) -> Outcome:
             return await board.answer_request(task, self.attempt, self.number, answer, idem_key=idem_key)
@@ -92,7 +93,7 @@ class AnswerAgentRequest(BoardAction, frozen=True):
             require_step_accepted(await board.share_answers(shared[-limits.ANSWERS_KEPT :]), message)
         return ActionResult(outcome, message + _SHARED_ANSWER_NOTICE * self.for_all, self.task)
 
-    def _resolve_choice(self, choices: tuple[Choice, ...]) -> Choice:
+    def _resolve_answer_to_choice(self, choices: tuple[Choice, ...]) -> Choice:
         answer = require_nonblank(self.answer, "answer")
         if chosen := find_matching_choice(choices, answer) if choices else Choice(answer, answer):
             return chosen

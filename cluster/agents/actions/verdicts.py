@@ -62,7 +62,10 @@ class ApproveSubmission(VerdictAction, frozen=True):
 
 
 class AllowPush(BoardAction, frozen=True):
-    """Lets the withheld submission ``commit`` be pushed to the shared remote. That does not approve it."""
+    """Allows the submission ``commit``, whose push was withheld, to be pushed to the shared remote.
+
+    Allowing the push does not approve the submission.
+    """
 
     task: str
     commit: str

@@ -16,7 +16,10 @@ from cluster.agents.policy.runs import CommandExit, FinishedAgentRun
 from swoosh.state import Usage
 
 MCP_START_TIMEOUT_SECONDS = 30
-"""Some agents wait only a few seconds for an MCP server, and a busy machine may take longer to start it."""
+"""Sets how long an agent waits for SWOOSH's MCP server to start.
+
+By default some agents wait only a few seconds, and a busy machine may need longer.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +65,8 @@ class BillingAccount:
 class BuiltInSandbox:
     """Describes an agent's built-in sandbox.
 
-    ``trial`` is a command that tests it, and ``switch_off`` says how to disable it.
+    ``trial`` is a command that tests whether the sandbox works, and ``switch_off`` tells the user how to disable the
+    sandbox.
     """
 
     trial: tuple[str, ...]

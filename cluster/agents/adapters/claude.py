@@ -1,8 +1,8 @@
 """Runs Claude Code as `claude -p`, with lines of JSON as its input and output.
 
-Without a terminal it refuses whatever it would otherwise ask about. A worker may edit the files of its workspace, and
-both roles may run the commands that SWOOSH offers. The user's and the project's settings may allow more, and their deny
-rules win.
+Without a terminal, Claude Code refuses every action for which it would otherwise ask permission. A worker may edit the
+files of its workspace, and both workers and reviewers may run the commands that SWOOSH allows. The user's and the
+project's settings may allow more, and their deny rules take precedence.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ from cluster.agents.adapters.events import (
     UsageEvent,
 )
 from cluster.agents.adapters.structured import (
+    AgentEventReader,
     CodingAgent,
-    EventReader,
     LoginProbe,
     SessionResumeSpec,
     dollars_to_micros,
     ensure_state_folder,
     replace_with_new_file,
-    sum_counts,
+    sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
-from cluster.agents.process import Pipes
+from cluster.agents.process import CommandPipes
 from cluster.runtime import system
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -82,18 +82,24 @@ class ClaudeAdapter(CodingAgent):
         return ensure_state_folder("CLAUDE_CONFIG_DIR", ".claude"), Path.home() / ".claude.json"
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
-        """Return the offered access, unless the user's flags allow or forbid the whole shell."""
+        """Return the ``offered`` shell access, unless the user's flags for Claude Code allow or forbid all shell
+        commands.
+        """
         mode = self.get_flag_values("--permission-mode")[-1:]
         tools = " ".join(self.get_flag_values("--tools"))
         is_left_out = not re.search(r"\b(?:Bash|default)\b", tools) and self.has_flag("--tools", "--restricted")
-        if is_left_out or mode == ["plan"] or self._flags_name_whole_shell("--disallowedTools", "--disallowed-tools"):
+        if (
+            is_left_out
+            or mode == ["plan"]
+            or self._is_unrestricted_bash_in_flags("--disallowedTools", "--disallowed-tools")
+        ):
             return ShellAccess.NONE
-        is_allowed = self._flags_name_whole_shell("--allowedTools", "--allowed-tools")
+        is_allowed = self._is_unrestricted_bash_in_flags("--allowedTools", "--allowed-tools")
         if is_allowed or self.has_flag(_SKIP_PERMISSIONS_FLAG) or mode in (["bypassPermissions"], ["auto"]):
             return ShellAccess.ANY
         return offered
 
-    def _flags_name_whole_shell(self, *flags: str) -> bool:
+    def _is_unrestricted_bash_in_flags(self, *flags: str) -> bool:
         return any(map(_UNRESTRICTED_BASH_PATTERN.search, self.get_flag_values(*flags)))
 
     def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
@@ -123,13 +129,14 @@ class ClaudeAdapter(CodingAgent):
         return AgentInvocation(words, writable=self.state_paths(), note=note)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
-        """Return the account that pays, according to Claude Code's settings."""
+        """Return the account that pays for the model, according to Claude Code's settings."""
         return ClaudeSettings(checkout).detect_account()
 
     def detect_own_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
-        """Return Claude Code's sandbox if its settings enable it.
+        """Describe Claude Code's built-in sandbox, or return None unless its settings enable the sandbox on Linux.
 
-        The trial runs bubblewrap directly, because only a model can make Claude Code run a command.
+        The command that tests the sandbox runs bubblewrap directly, because only a model can make Claude Code run a
+        command.
         """
         if not (system.IS_LINUX and ClaudeSettings(checkout).has_sandbox):
             return None
@@ -146,7 +153,7 @@ class ClaudeAdapter(CodingAgent):
             case {"type": "system", "subtype": "init"}:
                 yield ProgressEvent()
             case {"type": "system", "subtype": "api_retry", "error": str(kind), **retry}:
-                status, delay = retry.get("error_status"), sum_counts(retry.get("retry_delay_ms"))
+                status, delay = retry.get("error_status"), sum_valid_counts(retry.get("retry_delay_ms"))
                 cause = _CAUSES_BY_ERROR_KIND.get(kind) or (AttemptCause.OUTAGE if status is None else None)
                 until = now_ms + delay if delay and cause is AttemptCause.LIMIT else None
                 yield ErrorEvent(f"{kind} (HTTP {status})" if status else "no connection", cause, until, retrying=True)
@@ -154,7 +161,7 @@ class ClaudeAdapter(CodingAgent):
                 yield CommandDenied(call)
             case {"type": "rate_limit_event", "rate_limit_info": {"status": "rejected", **limit}}:
                 if not limit.get("isUsingOverage"):  # else the user pays for more, and it goes on
-                    reset = sum_counts(limit.get("resetsAt"))
+                    reset = sum_valid_counts(limit.get("resetsAt"))
                     yield ErrorEvent("usage limit reached", AttemptCause.LIMIT, reset * 1_000 if reset else None)
             case {"type": "assistant", "error": str(kind), "message": {"content": [{"text": str(said)}, *_]}, **more}:
                 yield classify_service_error(
@@ -165,8 +172,10 @@ class ClaudeAdapter(CodingAgent):
                     yield from _parse_content_blocks(blocks)
                 if isinstance(usage := message.get("usage"), dict):  # its count of output tokens is not final yet
                     cached = usage.get("cache_read_input_tokens")
-                    read = sum_counts(usage.get("input_tokens"), usage.get("cache_creation_input_tokens"), cached)
-                    yield UsageEvent(Usage(input_tokens=read, cached_tokens=sum_counts(cached)), str(message.get("id")))
+                    read = sum_valid_counts(usage.get("input_tokens"), usage.get("cache_creation_input_tokens"), cached)
+                    yield UsageEvent(
+                        Usage(input_tokens=read, cached_tokens=sum_valid_counts(cached)), str(message.get("id"))
+                    )
             case {"type": "user", "message": {"content": list(blocks)}, **more} if not more.get("parent_tool_use_id"):
                 yield from (event for event in _parse_content_blocks(blocks) if isinstance(event, ToolResult))
             case {"type": "result", **result}:
@@ -175,16 +184,17 @@ class ClaudeAdapter(CodingAgent):
                 pass
 
 
-class ClaudeConversation(EventReader, Conversation):
-    """Sends the prompt and people's messages to Claude Code, and asks for the cost after each request to the model.
+class ClaudeConversation(AgentEventReader, Conversation):
+    """Sends the prompt and people's messages to Claude Code, and asks for the session's cost after each request to the
+    model.
 
-    Claude Code runs until its input ends, so the input is closed at its first result. It still answers the messages
-    that were sent until then, and it echoes each one when it reads it.
+    Claude Code runs until its input ends, so this class closes the input when the first result record arrives. Claude
+    Code still answers the messages that were sent before, and echoes each message when it reads that message.
     """
 
     def __init__(self, agent: ClaudeAdapter) -> None:
         super().__init__(agent)
-        self.pipes = Pipes()
+        self.pipes = CommandPipes()
         self._started_ms, self._sent, self._takes_messages = 0, 0, False
         self._unread: dict[str, str] = {}
         self._cost: int | None = None
@@ -196,9 +206,9 @@ class ClaudeConversation(EventReader, Conversation):
         self._send_user_message(context.prompt)
 
     def send_message(self, text: str) -> bool:
-        """Send a person's message, once the program has shown that it accepts messages.
+        """Send a person's message to Claude Code, which reads it after the current tool call.
 
-        It reads the message after its current tool call.
+        Return False if Claude Code has not yet shown that it accepts messages, or if its input is closed.
         """
         if not (self._takes_messages and self.pipes.is_open):
             return False
@@ -207,7 +217,7 @@ class ClaudeConversation(EventReader, Conversation):
 
     @property
     def unread_messages(self) -> list[str]:
-        """Return the messages that the program has not echoed yet."""
+        """Return the messages from people that Claude Code has not yet confirmed reading by echoing them."""
         return list(self._unread.values())
 
     @property
@@ -270,9 +280,9 @@ def _parse_content_blocks(blocks: list[object]) -> Iterator[AgentEvent]:
 
 
 def _parse_result(result: Mapping[Any, Any], now_ms: int) -> Iterator[AgentEvent]:
-    """Translate the result record that ends a turn into events.
+    """Translate the result record that ends a turn of Claude Code into events.
 
-    Its ``modelUsage`` includes delegated tasks, unlike its ``usage``.
+    Tokens are read from the record's ``modelUsage`` field, which includes delegated tasks, unlike its ``usage`` field.
     """
     for denial in denials if isinstance(denials := result.get("permission_denials"), list) else ():
         match denial:
@@ -284,7 +294,7 @@ def _parse_result(result: Mapping[Any, Any], now_ms: int) -> Iterator[AgentEvent
         models = [each for each in by_model.values() if isinstance(each, dict)]
 
         def tokens(*kinds: str) -> int | None:
-            return sum_counts(*(model.get(kind) for model in models for kind in kinds))
+            return sum_valid_counts(*(model.get(kind) for model in models for kind in kinds))
 
         yield UsageEvent(
             Usage(

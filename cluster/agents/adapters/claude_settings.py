@@ -1,7 +1,9 @@
-"""Reads Claude Code's own settings for the user's checkout: its permissions there, and the account that pays.
+"""Reads Claude Code's own settings for the user's checkout: the permission rules, and the account that pays for the
+model.
 
-A workspace has the checkout's settings files, but Claude Code has never been told to trust it. So it ignores what the
-shared file allows, and no rule with the checkout's absolute path applies. Both kinds of rules are passed as flags.
+A workspace has the checkout's settings files, but Claude Code has never been told to trust the workspace. So Claude
+Code ignores the allow rules of the shared settings file there, and no rule with the checkout's absolute path applies.
+SWOOSH therefore passes both kinds of rules as flags.
 """
 
 from __future__ import annotations
@@ -18,7 +20,9 @@ from cluster.agents.policy.attempts.permissions import CloudProvider
 
 _API_KEY_VARIABLE = "ANTHROPIC_API_KEY"
 _KEY_SUFFIX_CHARS = 20
-"""Claude Code identifies a key that the user has approved or declined by this many of its last characters."""
+"""Is the number of trailing characters by which Claude Code identifies an API key that the user has approved or
+declined.
+"""
 _CLOUDS_BY_VARIABLE = {
     "CLAUDE_CODE_USE_BEDROCK": CloudProvider.AWS,
     "CLAUDE_CODE_USE_VERTEX": CloudProvider.GOOGLE,
@@ -29,7 +33,7 @@ _CLOUDS_BY_VARIABLE = {
 class ClaudeSettings:
     """Holds the settings with which Claude Code would run in ``checkout``.
 
-    Without a checkout, it holds only the user's own.
+    If ``checkout`` is None, it holds only the user's personal settings, and no project settings.
     """
 
     def __init__(self, checkout: Path | None) -> None:
@@ -43,7 +47,7 @@ class ClaudeSettings:
 
     def list_allow_rules(self, workspace: Path) -> list[str]:
         """Return the project's allow rules, rewritten to apply in the workspace."""
-        return [self._relocate_rule(rule, workspace) for rule in self._list_granted_entries("allow")]
+        return [self._rewrite_rule_for_workspace(rule, workspace) for rule in self._list_granted_entries("allow")]
 
     def list_deny_rules(self, workspace: Path) -> list[str]:
         """Return the rules that deny something or require a person's approval, rewritten to apply in the workspace."""
@@ -51,12 +55,16 @@ class ClaudeSettings:
         def rules(*files: SettingsValue) -> Iterator[str]:
             return (rule for file in files for kind in ("deny", "ask") for rule in file["permissions"][kind].as_strings)
 
-        moved = [new for rule in rules(*self._all) if (new := self._relocate_rule(rule, workspace)) != rule]
+        moved = [
+            new for rule in rules(*self._all) if (new := self._rewrite_rule_for_workspace(rule, workspace)) != rule
+        ]
         return [*rules(self._local), *moved]
 
     def list_additional_folders(self) -> list[Path]:
-        """Return the absolute paths of the project's additional folders, since a path such as ``../docs`` does not
-        exist beside a workspace.
+        """Return the folders outside the checkout that the project's ``additionalDirectories`` setting lets Claude Code
+        use.
+
+        The paths are made absolute, because a relative path such as ``../docs`` does not exist beside a workspace.
         """
         if (checkout := self._checkout) is None:
             return []
@@ -67,9 +75,10 @@ class ClaudeSettings:
         return [each for each in found if each.is_dir() and not each.is_relative_to(checkout)]
 
     def dump_local_without_permissions(self) -> str | None:
-        """Return the local settings as JSON without their permissions, or None if they have no permissions.
+        """Return the checkout's ``settings.local.json`` as JSON without its ``permissions`` section, or None if the
+        file has no such section.
 
-        Those permissions are everything that the user has ever allowed permanently.
+        That section lists everything that the user has ever allowed permanently.
         """
         rest = {name: value for name, value in self._local.as_mapping.items() if name != "permissions"}
         return json.dumps(rest) if self._local["permissions"] else None
@@ -81,9 +90,10 @@ class ClaudeSettings:
         return next((each for each in given if each is not None), False) is True
 
     def detect_account(self) -> BillingAccount:
-        """Return the account that pays.
+        """Return the account that pays for Claude Code's requests to the model.
 
-        `claude -p` prefers an API key to a login even if the user has declined the key, so a declined key is removed.
+        `claude -p` prefers an API key to a login even if the user has declined the key. So the result lists the
+        variable of a declined key, to keep that key from the agent.
         """
         configured = {name: str(value) for file in self._all for name, value in file["env"].as_mapping.items()}
         variables = {**os.environ, **configured}
@@ -119,18 +129,20 @@ class ClaudeSettings:
         return f"your login{who}" if who or self._state["primaryApiKey"] else None
 
     def _list_granted_entries(self, kind: str) -> list[str]:
-        """Return the project's permission entries of this kind.
+        """Return the entries under the key ``kind`` in the ``permissions`` section of the project's settings files.
 
-        As in an interactive session, the shared file counts only once the user has trusted the checkout.
+        As in an interactive session, the shared settings file counts only if the user has told Claude Code to trust the
+        checkout.
         """
         names = [*list_trust_paths(self._checkout), *map(str, self._checkout.parents)] if self._checkout else []
         is_trusted = any(self._state["projects"][name]["hasTrustDialogAccepted"] for name in names)
         files = (self._shared, self._local) if is_trusted else (self._local,)
         return [each for file in files for each in file["permissions"][kind].as_strings]
 
-    def _relocate_rule(self, rule: str, workspace: Path) -> str:
-        """Replace the checkout's path in a rule with the workspace's. In a rule, an absolute path begins with
-        ``//``.
+    def _rewrite_rule_for_workspace(self, rule: str, workspace: Path) -> str:
+        """Replace the checkout's path in a permission rule with the workspace's path.
+
+        In Claude Code's rules, an absolute path begins with ``//``.
         """
         if self._checkout is None:
             return rule

@@ -1,8 +1,8 @@
 """Runs Codex as `codex exec --json`.
 
-Codex runs any command, inside its own sandbox. That has no network, and permits writing only to the workspace, the
-caches of the project's tools and temporary files. A reviewer gets the same sandbox, because most checks write files.
-Codex reports tokens only when it ends, and never a cost.
+Codex runs any command, inside its own sandbox. The sandbox has no network, and permits writing only to the workspace,
+the caches of the project's tools and temporary files. A reviewer gets the same sandbox as a worker, because most checks
+write files. Codex reports its tokens only when it ends, and never reports a cost.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from cluster.agents.adapters.structured import (
     LoginProbe,
     SessionResumeSpec,
     ensure_state_folder,
-    sum_counts,
+    sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
@@ -132,7 +132,7 @@ class CodexAdapter(CodingAgent):
         return AgentInvocation(words, writable=self.state_paths(), note=" ".join(notes) or None)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
-        """Return the account that pays, according to Codex's model provider and login."""
+        """Return the account that pays for the model, according to Codex's model provider and login."""
         provider = "oss" if self.has_flag("--oss") else str(self._read_setting("model_provider", None) or "openai")
         if "bedrock" in provider:
             return BillingAccount.for_cloud(CloudProvider.AWS)
@@ -176,7 +176,11 @@ class CodexAdapter(CodingAgent):
         return next((value.strip(" \"'") for name, _, value in given if name.strip() == key), None)
 
     def _read_setting(self, key: str, checkout: Path | None) -> object:
-        """Look a setting up in the flags, the project, the chosen profile, and the user's own file, in that order."""
+        """Return the value of the Codex setting ``key``, or None if it is not set.
+
+        Look in the user's flags, the project's configuration, the chosen profile and the user's configuration file, in
+        that order.
+        """
         (home,) = self.state_paths()
         files = [checkout / ".codex" / "config.toml"] if checkout and self._is_checkout_trusted(checkout) else []
         files += [
@@ -192,9 +196,11 @@ class CodexAdapter(CodingAgent):
         return next(filter(None, levels), None) == "trusted"
 
     def parse_logged_denial(self, line: str) -> CommandDenied | None:
-        """Parse a log line about a command that one of the user's rules forbids, for which Codex emits no event.
+        """Parse a log line in which Codex reports a command that the user's rules forbid.
 
-        The line's timestamp serves as the id.
+        Return None for any other line.
+
+        Codex emits no event for such a command, so the line's timestamp serves as the id of the denial.
         """
         found = _REJECTED_COMMAND_PATTERN.match(line[:4_000])
         return CommandDenied(found[1], _unwrap_shell_command(found[2])) if found else None
@@ -214,9 +220,9 @@ class CodexAdapter(CodingAgent):
                 yield ProgressEvent()
                 yield UsageEvent(
                     Usage(
-                        input_tokens=sum_counts(usage.get("input_tokens")),
-                        output_tokens=sum_counts(usage.get("output_tokens")),
-                        cached_tokens=sum_counts(usage.get("cached_input_tokens")),
+                        input_tokens=sum_valid_counts(usage.get("input_tokens")),
+                        output_tokens=sum_valid_counts(usage.get("output_tokens")),
+                        cached_tokens=sum_valid_counts(usage.get("cached_input_tokens")),
                     )
                 )
             case _:

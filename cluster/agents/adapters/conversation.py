@@ -12,7 +12,7 @@ from pathlib import Path
 from cluster.agents.adapters.base import AgentAccess, AgentOutputReader
 from cluster.agents.adapters.events import AgentEvent
 from cluster.agents.interfaces import AgentJob
-from cluster.agents.process import Pipes
+from cluster.agents.process import CommandPipes
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AgentInputRequest
@@ -41,21 +41,21 @@ class Conversation(ABC):
     prompt.
     """
 
-    pipes: Pipes
+    pipes: CommandPipes
 
     @abstractmethod
     async def converse(self, context: ConversationContext) -> None:
         """Exchange messages with the program while it runs. Return soon after ``handle_exit`` is called."""
 
     def handle_exit(self) -> None:
-        """Close the pipes, once the program has exited and all its output has been passed on."""
+        """Close the pipes. This is called once the agent's program has exited and all its output has been read."""
         self.pipes.close()
 
     @abstractmethod
     def send_message(self, text: str) -> bool:
-        """Accept a person's message for the program.
+        """Accept a person's message for delivery to the agent's program.
 
-        Return False if it does not accept messages yet, or no longer does.
+        Return False if the program does not accept messages yet, or no longer accepts them.
         """
 
     @property
@@ -69,15 +69,17 @@ class Conversation(ABC):
         return None
 
     def answer_request(self, number: int, answer: str) -> str | None:
-        """Pass on the answer to a request.
+        """Pass a person's answer to the agent's request ``number``.
 
-        Return the answer's text or label, or None if the program is not waiting for it.
+        Return the answer's text or label, or None if the agent is not waiting for that answer.
         """
         return None
 
 
 @asynccontextmanager
-async def open_conversation(reader: AgentOutputReader, context: ConversationContext) -> AsyncIterator[Pipes | None]:
+async def open_conversation(
+    reader: AgentOutputReader, context: ConversationContext
+) -> AsyncIterator[CommandPipes | None]:
     """If the reader is a ``Conversation``, run it while the block runs the program, and yield its pipes.
 
     Otherwise yield None.
@@ -98,7 +100,7 @@ async def open_conversation(reader: AgentOutputReader, context: ConversationCont
 def format_person_messages(*messages: str) -> str:
     """Wrap people's messages in instructions for the agent.
 
-    The introduction keeps a message such as /clear from running as a command.
+    The introductory sentence keeps the agent from running a message such as /clear as a command.
     """
     joined = "\n\n".join(messages)
     return (

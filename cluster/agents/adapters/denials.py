@@ -22,7 +22,10 @@ class DenialCollector:
         return list(self._denied.values())
 
     def record_event(self, event: AgentEvent) -> None:
-        """Process the next event. A denial either comes before the result of its call, or names the command itself."""
+        """Update the list of denied commands from the agent's next event.
+
+        A denial either names its command, or arrives before the result of the tool call that it refers to.
+        """
         match event:
             case ToolCall() if event.tool in _SHELL_TOOL_NAMES:
                 self._running[event.id] = event.subject

@@ -12,7 +12,9 @@ from cluster.agents.policy.text import sanitize_head, sanitize_text, to_one_line
 from swoosh.state import AttemptCause
 
 ErrorPatternsByCause = Mapping[AttemptCause, str]
-"""Maps each cause to a regular expression that matches the start of a program's own error line about it."""
+"""Maps each cause of failure (login, limit or outage) to a regular expression that matches the start of the error
+line which an agent prints for that cause.
+"""
 
 SEARCHED_TAIL_LINES = 5
 _LINE_CHARS, _QUOTED_CHARS = 2_000, 400
@@ -31,9 +33,9 @@ _KEYWORD_PATTERNS_BY_CAUSE = {
 def classify_service_error(
     message: str, now_ms: int, *, status: object = None, cause: AttemptCause | None = None, retrying: bool = False
 ) -> ErrorEvent:
-    """Build an ``Error`` with its likely cause from a message that an agent reported as its own error.
+    """Build an ``ErrorEvent``, with its likely cause, from a message that an agent reported as its own error.
 
-    Such a message may be matched loosely, unlike the output of the agent's tools.
+    The cause may be guessed from keywords here, which would not be safe for the output of the agent's tools.
     """
     text = message[:_LINE_CHARS]
     if not isinstance(status, int):
@@ -46,9 +48,9 @@ def classify_service_error(
 
 
 def explain_unavailability(error: ErrorEvent, agent: str, login: str) -> AgentUnavailability | None:
-    """Explain why the named agent cannot work.
+    """Explain why ``agent`` cannot work on any task after ``error``.
 
-    Return None unless the error would affect any task. ``login`` says how to log in.
+    Return None unless the error is a failed login, a limit or an outage. ``login`` is the advice on how to log in.
     """
     if error.cause is None:
         return None
@@ -69,10 +71,10 @@ def _classify_http_status(status: int) -> AttemptCause | None:
 
 
 def find_known_error(output: str, known: Iterable[ErrorPatternsByCause], now_ms: int) -> ErrorEvent | None:
-    """Find the last known error message in the last lines of the output.
+    """Return the last error in the final lines of ``output`` that matches one of the ``known`` patterns, or None.
 
-    Only a line that begins with the message counts. So a test that mentions a status code or a rate limit does not
-    match.
+    A pattern must match at the start of a line, so that a test which only mentions a status code or a rate limit does
+    not count.
     """
     lines = [line[:_LINE_CHARS] for line in sanitize_text(output).split("\n")[-SEARCHED_TAIL_LINES:]]
     patterns = [

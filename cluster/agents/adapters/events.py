@@ -1,6 +1,6 @@
-"""Defines the events that describe what any agent does. Each adapter translates its agent's output into them.
+"""Defines the events that describe what any agent does. Each adapter translates its agent's output into these events.
 
-Their texts come from the agent unchanged. The transcript's writer cleans them before anybody sees them.
+The texts in the events come from the agent unchanged. The transcript writer cleans the texts before anybody sees them.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from swoosh.state import AgentInputRequest, AttemptCause, Usage
 class MessageEvent:
     """Carries text that the agent wrote.
 
-    Consecutive fragments form one message; a whole message, even an empty one, ends it.
+    Consecutive events with ``fragment`` set form one message. An event without ``fragment``, even an empty one, ends
+    that message.
     """
 
     text: str
@@ -61,7 +62,7 @@ class ToolResult:
 class CommandDenied:
     """Reports that the agent was not permitted to run a command.
 
-    Without ``command``, it is the command of the tool call ``id``.
+    If ``command`` is None, the denied command is that of the tool call ``id``.
     """
 
     id: str
@@ -88,7 +89,7 @@ class ErrorEvent:
 class UsageEvent:
     """Reports the usage of one request to the model, or of the whole run if ``request`` is None.
 
-    It may be reported repeatedly.
+    The usage of the same request may be reported more than once.
     """
 
     usage: Usage
@@ -102,8 +103,9 @@ class ProgressEvent:
 
 @dataclass(frozen=True, slots=True)
 class PrintedLine:
-    """Carries a line of output that is not a structured event, such as a warning. A plain command produces only
-    these.
+    """Carries a line of an agent's output that is not a structured event, such as a warning.
+
+    A plain command that runs as an agent produces no other kind of event.
     """
 
     text: str
@@ -118,7 +120,7 @@ class PromptEvent:
 
 @dataclass(frozen=True, slots=True)
 class PersonMessage:
-    """A person's message was passed to the running agent."""
+    """Records that a person's message was passed to the running agent."""
 
     text: str
 
@@ -132,7 +134,7 @@ class RequestEvent:
 
 @dataclass(frozen=True, slots=True)
 class AnswerEvent:
-    """Records the answer to a request: the label of the choice, or the person's text."""
+    """Records a person's answer to an agent's request: the label of the chosen option, or the person's text."""
 
     text: str
 

@@ -1,8 +1,8 @@
 """Runs Gemini CLI as `gemini --output-format stream-json`.
 
-Without a terminal it refuses whatever it would otherwise ask about. A worker may edit the files of its workspace, and a
-policy file lets both roles run the commands that SWOOSH offers. Gemini CLI reports tokens only when it ends, and never
-a cost.
+Without a terminal, Gemini CLI refuses every action for which it would otherwise ask permission. A worker may edit the
+files of its workspace, and a policy file lets both workers and reviewers run the commands that SWOOSH allows. Gemini
+CLI reports its tokens only when it ends, and never reports a cost.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from cluster.agents.adapters.structured import (
     SessionResumeSpec,
     ensure_state_folder,
     replace_with_new_file,
-    sum_counts,
+    sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
@@ -78,7 +78,9 @@ class GeminiAdapter(CodingAgent):
         return (ensure_state_folder("GEMINI_CLI_HOME", "", ".gemini"),)
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
-        """Return the offered access, unless the user's flags allow or forbid the whole shell."""
+        """Return the ``offered`` shell access, unless the user's flags for Gemini CLI allow or forbid all shell
+        commands.
+        """
         mode = self.get_flag_values("--approval-mode")[-1:]
         if mode == ["plan"]:
             return ShellAccess.NONE
@@ -91,9 +93,10 @@ class GeminiAdapter(CodingAgent):
         return offered
 
     def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
-        """Build the command line and the policy file.
+        """Build Gemini CLI's command line, and write the policy file that allows shell commands.
 
-        Skip the trust check, because every workspace is new to Gemini CLI, and it edits nothing in an untrusted folder.
+        The command line skips Gemini CLI's check for a trusted folder, because every workspace is a new folder, and
+        Gemini CLI edits nothing in an untrusted folder.
         """
         (state,) = self.state_paths()
         commands, note = self.list_allowed_commands(job, scratch, access)
@@ -123,9 +126,9 @@ class GeminiAdapter(CodingAgent):
         return nearest in ("TRUST_FOLDER", "TRUST_PARENT")
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
-        """Return the account that pays.
+        """Return the account that pays for Gemini CLI's requests to the model.
 
-        The user's choice in Gemini CLI's settings takes precedence over environment variables.
+        The login method that the user has chosen in Gemini CLI's settings takes precedence over environment variables.
         """
         folders = [*([checkout / ".gemini"] if checkout else []), *self.state_paths()]
         choices = (
@@ -178,7 +181,7 @@ def _parse_usage(stats: dict[str, object]) -> Usage:
 
     Its ``output_tokens`` omit the model's thinking, which is billed as output and is part of the total.
     """
-    read, written, both = (sum_counts(stats.get(f"{kind}_tokens")) for kind in ("input", "output", "total"))
+    read, written, both = (sum_valid_counts(stats.get(f"{kind}_tokens")) for kind in ("input", "output", "total"))
     if read is not None and both is not None:
         written = max(written or 0, both - read)
-    return Usage(input_tokens=read, output_tokens=written, cached_tokens=sum_counts(stats.get("cached")))
+    return Usage(input_tokens=read, output_tokens=written, cached_tokens=sum_valid_counts(stats.get("cached")))

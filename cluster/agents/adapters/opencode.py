@@ -1,7 +1,8 @@
 """Runs OpenCode as `opencode run --format json`.
 
-By default it edits files and runs any command. Without a terminal it refuses what it would otherwise ask about, such as
-a path outside its folder. It takes that folder from ``PWD``, which the workspace sets.
+By default, OpenCode edits files and runs any command. Without a terminal, it refuses every action for which it would
+otherwise ask permission, such as using a path outside its working folder. OpenCode reads its working folder from
+``PWD``, which the workspace sets.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from cluster.agents.adapters.structured import (
     dollars_to_micros,
     ensure_state_folder,
     prepare_check_commands,
-    sum_counts,
+    sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
@@ -55,8 +56,9 @@ _INSERTED_SCHEMA_LINE = '\n  "$schema": "https://opencode.ai/config.json",'
 _STREAM_ERROR_PATTERN = re.compile(
     r'timestamp=\S+ level=ERROR \S+ message="stream error" .* small=false .*error\.error="(.*)"'
 )
-"""Matches the log line of a failed model request. It excludes requests to the small model, which only generate a
-title.
+"""Matches OpenCode's log line for a failed request to the model.
+
+It excludes requests to the small model, which OpenCode uses only to generate a title.
 """
 _PERMISSION_DENIED_PATTERN = re.compile(r"The user (?:rejected permission|has specified a rule which prevents)")
 _MODEL_PROVIDER_PATTERN = re.compile(r'(?m)^(?!\s*//).*?"model"\s*:\s*"([\w.-]+/)')
@@ -109,7 +111,8 @@ class OpenCodeAdapter(CodingAgent):
     def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
         """Build the `opencode run` command line.
 
-        Make it print its log too, because no event reports that it is waiting for a limit.
+        Make OpenCode print its log too, because none of its events reports that it is waiting for a rate limit to
+        reset.
         """
         commands, note = prepare_check_commands(job.check, scratch)
         settings = {
@@ -134,8 +137,10 @@ class OpenCodeAdapter(CodingAgent):
         )
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
-        """Return the account at the provider of the model that the flags or settings name, or else of the model
-        that was used last.
+        """Return the account that pays for OpenCode's model.
+
+        The account belongs to the provider of the model that the flags or settings name, or else of the most recently
+        used model.
         """
         _, state, _, config = self.state_paths()
         models = [
@@ -181,7 +186,10 @@ class OpenCodeAdapter(CodingAgent):
                 pass
 
     def parse_logged_error(self, line: str, now_ms: int) -> ErrorEvent | None:
-        """Parse a log line about a retry. OpenCode emits no event for it, and does not say how long it waits."""
+        """Parse a log line about a failed model request that OpenCode retries. Return None for any other line.
+
+        OpenCode emits no event for a retry, and does not say how long it waits.
+        """
         found = _STREAM_ERROR_PATTERN.match(line[:4_000])
         return (
             classify_service_error(found[1].removeprefix("AI_APICallError: "), now_ms, retrying=True) if found else None
@@ -201,9 +209,9 @@ def _parse_tool_result(call: str, state: Mapping[str, Any]) -> ToolResult:
 def _parse_usage(tokens: Mapping[str, Any], cost: object) -> Usage:
     cache = found if isinstance(found := tokens.get("cache"), dict) else {}
     return Usage(
-        input_tokens=sum_counts(tokens.get("input"), cache.get("read"), cache.get("write")),
-        output_tokens=sum_counts(tokens.get("output"), tokens.get("reasoning")),
-        cached_tokens=sum_counts(cache.get("read")),
+        input_tokens=sum_valid_counts(tokens.get("input"), cache.get("read"), cache.get("write")),
+        output_tokens=sum_valid_counts(tokens.get("output"), tokens.get("reasoning")),
+        cached_tokens=sum_valid_counts(cache.get("read")),
         cost_micros=dollars_to_micros(cost) or None,  # it reports 0 for a model whose price it does not know
     )
 

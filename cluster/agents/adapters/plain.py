@@ -18,7 +18,10 @@ from cluster.agents.policy.text import to_short_line
 from swoosh.state import AttemptCause, Usage
 
 PROMPT_PLACEHOLDER = "{}"
-"""The prompt replaces this word in a command. Without it, the prompt is sent to the standard input."""
+"""Marks the argument of a command that is replaced with the prompt.
+
+A command without this placeholder gets the prompt on its standard input.
+"""
 _AGENT_PROGRAM_PATTERN = re.compile(rf"\b(?:{'|'.join(KNOWN_AGENT_NAMES)}|aider|copilot|cursor-agent|qwen)\b")
 _KNOWN_ERROR_PATTERNS: tuple[ErrorPatternsByCause, ...] = (
     *(agent.messages for agent in ADAPTERS_BY_NAME.values()),
@@ -49,7 +52,10 @@ class PlainCommandAdapter:
 
     @property
     def is_conversational(self) -> bool:
-        """Return whether the program answers in words. Others, such as `make test`, answer with their exit code."""
+        """Return whether the program gives its answer as text, like a coding agent.
+
+        Other programs, such as `make test`, answer with their exit code.
+        """
         words = " ".join(self.words).split()  # `sh -c` has a whole command in one word
         return PROMPT_PLACEHOLDER in self.words or any(
             _AGENT_PROGRAM_PATTERN.search(PurePath(word).name) for word in words
@@ -66,7 +72,9 @@ class PlainCommandAdapter:
         return AgentInvocation(words, writable=state, reads_stdin=PROMPT_PLACEHOLDER not in self.words)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount | None:
-        """Return the account of the coding agent that the command names, or None if it names none."""
+        """Return the billing account of the coding agent that the command mentions, or None if the command mentions
+        no known coding agent.
+        """
         return self._agents[0].detect_account(checkout) if self._agents else None
 
     def detect_own_sandbox(self, checkout: Path | None) -> None:
@@ -92,9 +100,9 @@ class PlainTextReader:
         return False
 
     def build_result(self, ended: CommandExit, tail: str, now_ms: int) -> FinishedAgentRun:
-        """Build the run's result, with the end of the output as the reply.
+        """Build the run's result, with ``tail``, the end of the output, as the reply.
 
-        Check it for a known message about a login or a limit.
+        Mark the agent as unavailable if ``tail`` has a known error message, such as one about a login or a limit.
         """
         error, unavailable = find_known_error(tail, _KNOWN_ERROR_PATTERNS, now_ms), None
         if error and error.cause:

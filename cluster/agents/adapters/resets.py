@@ -1,7 +1,9 @@
-"""Reads from an agent's message when a limit resets: "try again in 2h 5m", "resets 3pm (Europe/Berlin)".
+"""Reads from an agent's error message when a usage limit resets, as in "try again in 2h 5m" or "resets 3pm
+(Europe/Berlin)".
 
-A number is a time of day only with minutes, with am or pm, or alone after "at". Others count retries or name a day.
-Where a message is ambiguous, the earliest reading wins: an agent that wakes too early only hears the message again.
+A number counts as a time of day only if it has minutes, has am or pm, or stands alone after "at". Other numbers count
+retries or name a day. If a message is ambiguous, the earliest possible time is used, because an agent that retries too
+early only gets the same message again.
 """
 
 from __future__ import annotations
@@ -11,7 +13,10 @@ from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 RESET_DAYS_MAX = 32
-"""No limit lasts longer than a month, so a later reset time must be a parsing error."""
+"""Limits how many days ahead a parsed reset time may be.
+
+No usage limit lasts longer than a month, so a later time must be a parsing error.
+"""
 _JUST_PASSED_SECONDS, _SOON_SECONDS = 300, 60
 """A time of day that has only just passed was rounded down, or the clocks differ. It means soon, not tomorrow."""
 _MONTH_ABBREVIATIONS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
@@ -53,13 +58,14 @@ _DAY_AND_TIME_PATTERN = re.compile(
 
 
 def parse_reset_time(message: str, now_ms: int) -> int | None:
-    """Return when the limit resets, in milliseconds since 1970, or None if the message does not say.
+    """Return when an agent's usage limit resets, in milliseconds since 1970, or None if the error ``message`` does not
+    say.
 
     A time of day without a zone is read as this machine's local time, which is how the agents print it.
     """
     now = now_ms / 1_000
     try:
-        found = _parse_epoch_seconds(message, now)
+        found = _parse_reset_epoch_seconds(message, now)
     except (ValueError, OverflowError):  # the 45th of a month
         return None
     if found is None or not now - _JUST_PASSED_SECONDS <= found <= now + RESET_DAYS_MAX * 86_400:
@@ -67,7 +73,7 @@ def parse_reset_time(message: str, now_ms: int) -> int | None:
     return round((found if found > now else now + _SOON_SECONDS) * 1_000)
 
 
-def _parse_epoch_seconds(message: str, now: float) -> float | None:
+def _parse_reset_epoch_seconds(message: str, now: float) -> float | None:
     if found := _UNIX_TIME_PATTERN.search(message):
         return int(found[1])
     if found := _DURATION_PATTERN.search(message):
@@ -85,7 +91,10 @@ def _parse_epoch_seconds(message: str, now: float) -> float | None:
 
 
 def _find_next_occurrence(said: re.Match[str], now: float) -> float | None:
-    """Return the first moment from now on that fits the matched day and time."""
+    """Return the next moment, in seconds since 1970, that fits the day and time in the match ``said``.
+
+    Return None if no such moment comes within ``RESET_DAYS_MAX`` days.
+    """
     hour = int(said["hour"])
     if said["half"]:
         hours = [hour % 12 + (12 if said["half"][0] in "pP" else 0)]

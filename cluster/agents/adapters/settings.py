@@ -1,6 +1,6 @@
 """Reads the settings files of coding agents.
 
-A missing or malformed file counts as empty, since the agent itself reports it.
+A missing or malformed file counts as empty, because the agent itself reports such a problem to the user.
 """
 
 from __future__ import annotations

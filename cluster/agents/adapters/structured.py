@@ -33,12 +33,15 @@ from cluster.agents.policy.runs import CommandEndCause, CommandExit, FinishedAge
 from swoosh.state import AttemptCause, Usage
 
 LOGIN_FAILURES_MAX = 3
-"""After this many consecutive failures the login counts as invalid.
+"""Is the number of consecutive login failures after which an agent's login counts as invalid.
 
-One or two may occur while the agent renews its token.
+One or two failures may occur while the agent renews its token.
 """
 LIMIT_WAIT_MS_MAX = 120_000
-"""An agent that would wait longer for a limit is stopped, so that its task is free for others."""
+"""Limits how long a running agent may wait for a usage limit to reset.
+
+An agent that would wait longer is stopped, so that other agents can take its task.
+"""
 REPLY_CHARS_MAX = 256 << 10
 _ERROR_CHARS, _PRINTED_LINES = 400, 12
 _REPORTED_NUMBER_MAX = 1 << 40
@@ -104,9 +107,14 @@ class CodingAgent(ABC):
     """Tells the user how to fix a login error."""
     login_probe: ClassVar[LoginProbe]
     reserved: ClassVar[tuple[str, ...]]
-    """Lists the flags that the user may not add."""
+    """Lists the agent's command-line flags that the user may not add, because SWOOSH must read the agent's events
+    and choose its folder.
+    """
     messages: ClassVar[ErrorPatternsByCause]
-    """Matches the agent's plain-text messages about logins, limits and outages, for when it prints no events."""
+    """Holds the patterns of the agent's plain-text error messages about logins, limits and outages.
+
+    They are used when the agent prints no events.
+    """
     mcp: ClassVar[McpClientSpec]
     sessions: ClassVar[SessionResumeSpec]
 
@@ -145,7 +153,12 @@ class CodingAgent(ABC):
         return None
 
     def list_allowed_commands(self, job: AgentJob, scratch: Path, access: AgentAccess) -> tuple[list[str], str | None]:
-        """Return the command prefixes that must be permitted one by one, and a note to add to the prompt."""
+        """Return the command prefixes that the agent needs an explicit permission rule for, and a note to add to its
+        prompt.
+
+        They cover the check and the project's tools. The list is empty unless the agent's shell access is limited to
+        those commands.
+        """
         if self.resolve_shell_access(access.shell) not in (ShellAccess.CHECK, ShellAccess.TOOLS):
             return [], None
         commands, note = prepare_check_commands(job.check, scratch)
@@ -159,15 +172,15 @@ class CodingAgent(ABC):
         return None
 
     def parse_logged_error(self, line: str, now_ms: int) -> ErrorEvent | None:
-        """Return the error that a non-JSON line reports, if any.
+        """Return the error that a non-JSON line of output reports, if any.
 
-        Some agents report only there that they are waiting to retry.
+        Some agents report only in such log lines that they are waiting to retry.
         """
         return None
 
-    def create_reader(self) -> EventReader:
+    def create_reader(self) -> AgentEventReader:
         """Create an output reader for a new run."""
-        return EventReader(self)
+        return AgentEventReader(self)
 
     @property
     def resume_arguments(self) -> tuple[str, ...]:
@@ -201,7 +214,7 @@ def _parse_inline_flag_value(word: str, name: str) -> str | None:
     return None
 
 
-class EventReader:
+class AgentEventReader:
     """Reads an agent's events, and keeps its final message, its usage, and any error from which it has not
     recovered.
     """
@@ -235,7 +248,7 @@ class EventReader:
                 self._printed.append(event.text[:_ERROR_CHARS])
             elif not isinstance(event, CommandDenied):
                 self._printed.clear()
-                self._apply_event(event, now_ms)
+                self._update_state_from_event(event, now_ms)
         return events
 
     def _track_session_state(self, record: Mapping[str, object], now_ms: int) -> None:
@@ -244,7 +257,7 @@ class EventReader:
         if self._session_id is None and isinstance(found, str) and _SESSION_ID_PATTERN.fullmatch(found):
             self._session_id = found
 
-    def _apply_event(self, event: AgentEvent, now_ms: int) -> None:
+    def _update_state_from_event(self, event: AgentEvent, now_ms: int) -> None:
         before, self._error, self._has_events = self._error, None, True
         match event:
             case MessageEvent(text=said, fragment=fragment):
@@ -278,7 +291,11 @@ class EventReader:
         return add_usages(self._earlier, self._latest.usage)
 
     def _subtract_earlier_runs(self, reported: Usage) -> Usage:
-        """Subtract the earlier runs from a session's usage, unless it is too low to include them."""
+        """Return the usage of this run alone, by subtracting a resumed session's earlier runs from the ``reported``
+        usage.
+
+        Return ``reported`` unchanged if it does not include earlier runs, or is too low to include them.
+        """
         agent = self._agent
         if not (agent.resumed and agent.sessions.counts_earlier_runs):
             return reported
@@ -297,7 +314,9 @@ class EventReader:
         return type(self._agent)(self._agent.program, self._agent.flags, session)
 
     def should_stop(self, now_ms: int) -> bool:
-        """Return whether the agent keeps retrying an invalid login, or is waiting for a reset that is far away."""
+        """Return whether the agent should be stopped, because it keeps retrying an invalid login, or is waiting too
+        long for a usage limit to reset.
+        """
         if self._error is None or not self._error.retrying:
             return False
         if self._error.cause is AttemptCause.LOGIN:
@@ -332,12 +351,15 @@ class EventReader:
 
 
 def add_usages(one: Usage, other: Usage) -> Usage:
-    """Return the sum of two usages. A figure that neither has stays unknown."""
-    return Usage(*map(sum_counts, astuple(one), astuple(other)))
+    """Return the sum of two usages. A token count or cost that is unknown in both usages stays unknown."""
+    return Usage(*map(sum_valid_counts, astuple(one), astuple(other)))
 
 
-def sum_counts(*numbers: object) -> int | None:
-    """Add up those values from an event that are valid counts. Return None if none is."""
+def sum_valid_counts(*numbers: object) -> int | None:
+    """Add up those of ``numbers`` that are valid counts: integers that are neither negative nor implausibly large.
+
+    Return None if no value is valid.
+    """
     known = [each for each in numbers if type(each) is int and 0 <= each < _REPORTED_NUMBER_MAX]
     return sum(known) if known else None
 
@@ -345,7 +367,7 @@ def sum_counts(*numbers: object) -> int | None:
 def dollars_to_micros(dollars: object) -> int | None:
     """Convert a price from an event to millionths of a dollar. Return None if it is not a valid price."""
     if isinstance(dollars, int | float) and 0 <= dollars < _REPORTED_NUMBER_MAX:
-        return sum_counts(round(dollars * 1_000_000))
+        return sum_valid_counts(round(dollars * 1_000_000))
     return None
 
 
@@ -370,10 +392,11 @@ def replace_with_new_file(path: Path, content: str) -> None:
 
 
 def prepare_check_commands(check: str, scratch: Path, name: str = "check") -> tuple[list[str], str | None]:
-    """Return the commands that an agent must be allowed to run for the check, and a note to add to its prompt.
+    """Return the commands that an agent must be allowed to run for the project's ``check``, and a note to add to the
+    agent's prompt.
 
     Agents grant permission for one simple command at a time, and refuse commands that they cannot parse. So a check
-    with variables, quotes or redirections is written to a script, which the note names.
+    with variables, quotes or redirections is written to a script, and the note tells the agent to run that script.
     """
     if not check:
         return [], None

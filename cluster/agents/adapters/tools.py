@@ -22,7 +22,10 @@ _SUBJECT_ARGUMENT_NAMES = (
 )
 _EDIT_ARGUMENT_PAIRS = (("old_string", "new_string"), ("oldString", "newString"))
 _COMPARED_LINES_MAX = 400
-"""Comparing takes up to quadratic time, so longer texts are shown as removed and added whole."""
+"""Limits the number of lines for which an edit's diff is computed.
+
+Comparing takes up to quadratic time, so a longer text is shown as completely removed and added again.
+"""
 
 
 def build_tool_call(tool: str, arguments: object, call: object = "") -> ToolCall:

@@ -87,10 +87,10 @@ async def _add_code_quote(
 async def place_past_comments(
     git: Git, work: TaskCommitReader, comparison: WorkComparison, files: Sequence[ChangedFile]
 ) -> list[PlacedComment]:
-    """Return the comments of the task's past verdicts, oldest first, each with its position in the diff.
+    """Return the line comments of the task's past verdicts, oldest first, each with its position in the current diff.
 
-    A comment follows its line as long as that line is unchanged. If only the old version still has the line, the
-    comment is placed there.
+    A comment stays attached to its line of code as long as that line is unchanged. If only the old version of the file
+    still has the line, the comment is placed on the old side of the diff.
     """
     numbers = {_normalize_comment_path(each.entry.old_path): number for number, each in enumerate(files)}
     numbers |= {_normalize_comment_path(each.entry.path): number for number, each in enumerate(files)}
@@ -142,5 +142,7 @@ async def _find_blob_id(git: Git, tree: str, path: str) -> str | None:
 
 
 def _normalize_comment_path(path: str) -> str:
-    """Return the path in the form in which the board stores it in a comment."""
+    """Return a file's path in the form in which the board stores it in a line comment: with invisible characters
+    escaped, and in Unicode form NFC.
+    """
     return unicodedata.normalize("NFC", escape_invisible_characters(path))

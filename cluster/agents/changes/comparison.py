@@ -35,7 +35,10 @@ from swoosh.state import AttemptRole, BoardTask, PastVerdict, TaskRules, TaskSta
 
 
 class NoWorkToShow(RepositoryError):
-    """The task has no work, or does not have the requested commit. The error message says which."""
+    """Reports that a task has no work to show, or does not have the requested commit.
+
+    The error message says which of the two applies.
+    """
 
 
 class ShownWorkKind(StrEnum):
@@ -68,9 +71,10 @@ class WorkComparison:
 
 
 def list_earlier_reviews(task: BoardTask, commit: str, user: str | None) -> list[PastVerdict]:
-    """Return one verdict for each submission before ``commit``.
+    """Return one past verdict for each submission that the task had before the submission ``commit``.
 
-    The user's own verdicts come first, and within each group the newest comes first.
+    The verdicts by ``user`` come first, followed by those of other reviewers. Each of the two groups is sorted newest
+    first.
     """
     verdicts = [each for each in task.past_verdicts or () if is_commit(each.commit)]
     until = max((number for number, each in enumerate(verdicts) if each.commit == commit), default=0)
@@ -114,7 +118,7 @@ class TaskCommitReader:
         return await self._branches.fetch_if_missing(commit)
 
     async def find_submission_base(self, earlier: str, comparison: WorkComparison) -> str:
-        """Return the commit at which an earlier submission branched off the target."""
+        """Return the commit at which the submission ``earlier`` branched off the target branch."""
         branches = self._branches
         return await branches.find_lost_fork_point(comparison.base, earlier) or await branches.merge_base(
             comparison.base, earlier
@@ -171,9 +175,10 @@ class TaskCommitReader:
         )
 
     async def _find_saved_commit(self, named: str | None) -> str | None:
-        """Return the tip of the task's branch, or else the newest tip among its kept branches.
+        """Return the commit of the work that an attempt has saved for the task, or None if there is no saved work.
 
-        Unpushed work takes precedence.
+        Prefer unpushed work, then the tip of the task's branch, then the newest tip among the task's other branches. If
+        ``named`` is given, return only a commit that it refers to.
         """
         unpushed, _ = await UnpushedWork(self._branches, self.name).read()
         if unpushed and (not named or refers_to_result(named, unpushed.commit)):
@@ -207,9 +212,9 @@ class TaskCommitReader:
     async def _compare_with_merged_bases(
         self, work: ShownWorkKind, commit: str, bases: Sequence[str]
     ) -> WorkComparison:
-        """Compare a commit with the merge of its several merge bases, as git does when it merges.
+        """Compare ``commit`` with the merge of its several merge ``bases``, as git does when it merges.
 
-        A comparison with only one base would hide that the commit reverts another.
+        A comparison with only one of the bases would hide that ``commit`` reverts the changes of another base.
         """
         tree, conflicts = bases[0], list[str]()
         with open_isolated_repository(self.home, commit) as git:
@@ -224,7 +229,9 @@ class TaskCommitReader:
         return WorkComparison(work, commit, bases[0], tree, commit, notices=(notice,) if conflicts else ())
 
     async def _compare_with_attempt_base(self, work: ShownWorkKind, commit: str) -> WorkComparison:
-        """Compare a commit that the target already contains with the commit on which its attempt began."""
+        """Compare ``commit``, which the target branch already contains, with the commit on which the agent's
+        attempt began.
+        """
         for attempt in reversed(self.task.attempts or ()):
             began = attempt.base
             is_known = attempt.role == AttemptRole.WORK and is_commit(began) and began != commit
@@ -240,9 +247,9 @@ class TaskCommitReader:
         return await self.fetch_task_commit(self.task.merged)
 
     async def _compare_merged_work(self) -> WorkComparison:
-        """Build the comparison for the changes that the merge introduced.
+        """Build the comparison that shows the changes which the task's merge introduced.
 
-        After a fast-forward, a squash or a rebase, those are the submission itself.
+        After a fast-forward, a squash or a rebase, the comparison shows the task's submission itself.
         """
         commit, merge = self.task.commit, self.task.merged
         parents = (await self._branches.git("rev-parse", f"{merge}^@")).split()
@@ -271,12 +278,13 @@ class TaskCommitReader:
         return replace(whole, old=old, since=earlier, notices=(*whole.notices, *[notice] * bool(conflicts)))
 
     async def _list_merge_bases(self, *commits: str) -> list[str]:
-        return (await self._branches.git.run_test("merge-base", "--all", *commits))[1].split()
+        return (await self._branches.git.run_yes_no_command("merge-base", "--all", *commits))[1].split()
 
 
 async def fetch_changed_blobs(home: Home, old: str, *others: str) -> None:
-    """In a partial clone, fetch the files that differ. The isolated repository cannot do that, since it has no
-    remote.
+    """In a partial clone, fetch the content of the files that differ between ``old`` and each of ``others``.
+
+    The isolated repository that computes the diff cannot fetch them itself, because it has no remote.
     """
     if any((home.git_folder / "objects" / "pack").glob("*.promisor")):
         for other in others:

@@ -26,7 +26,10 @@ class DiffEntry(NamedTuple):
 
     @property
     def blob_ids(self) -> tuple[str | None, str | None]:
-        """The result holds the blob ids of the old and the new content. A submodule has no blobs."""
+        """Return the blob ids of the file's old and new content.
+
+        An id is None on a side where the file is missing or is a submodule.
+        """
         old, new = (each.object if each and each.mode != SUBMODULE else None for each in (self.old, self.new))
         return old, new
 

@@ -25,7 +25,7 @@ from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 FOLDED_LINES, FOLDED_BYTES = 10_000, 1_000_000
 """A file with more changed lines or more bytes is shown only on request."""
 PAGE_FILE_BYTES_MAX = 10_000_000
-"""The lines of a larger file are shown only by `swoosh task diff`."""
+"""Limits the size of a file whose diff the web page shows. Only `swoosh task diff` shows the lines of a larger file."""
 _MINIFIED_BYTES, _MINIFIED_LINE_BYTES = 10_000, 1_000
 _LOCK_FILE_PATTERN = re.compile(
     r"(?:.*/)?(?:[^/]+\.lock|[^/]+\.lockfile|package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum"
@@ -49,7 +49,10 @@ class FileChangeStatus(StrEnum):
 
 
 class FoldReason(StrEnum):
-    """Says why the lines of a file are folded at first. The value is the sentence shown to the reader."""
+    """Says why the diff of a file is collapsed until the reader expands it.
+
+    The value is the sentence shown to the reader.
+    """
 
     BINARY = "This is a binary file."
     LFS = "Git LFS stores this file. The repository has only a pointer to it."
@@ -78,12 +81,14 @@ class ChangedFile:
 
     @property
     def name(self) -> str:
-        """This is the file's path with invisible characters escaped, as people read it and as comments refer to it."""
+        """Return the file's path with invisible characters escaped, as it is shown to people and as line comments
+        refer to it.
+        """
         return escape_invisible_characters(self.entry.path)
 
     @property
     def status(self) -> FileChangeStatus:
-        """The status says whether the file was added, deleted, modified or renamed."""
+        """Return whether the file was added, deleted, modified or renamed."""
         if self.entry.old_path != self.entry.path:
             return FileChangeStatus.RENAMED
         return (
@@ -187,9 +192,11 @@ async def _read_lfs_file_sizes(git: Git, blobs: Collection[str]) -> dict[str, in
 
 
 async def _read_generated_attributes(git: Git, base: str, paths: Collection[str]) -> dict[str, bool]:
-    """Read the ``linguist-generated`` attribute of these paths at ``base``.
+    """Return whether ``.gitattributes`` at the commit ``base`` marks each path as ``linguist-generated``.
 
-    The submission's own attributes are ignored.
+    Omit paths without that attribute.
+
+    Attributes that the submission itself sets are ignored.
     """
     git = with_private_index(git)
     await git("read-tree", base)

@@ -50,16 +50,16 @@ def open_isolated_repository(home: Home, commit: str) -> Iterator[Git]:
 
 
 def with_private_index(git: Git) -> Git:
-    """Return a ``Git`` that uses a separate index, which other commands do not see.
+    """Return a ``Git`` that uses a separate index file, which other git commands do not see.
 
-    Git would read attributes from the default index.
+    Otherwise those commands would read file attributes from whatever is written to the default index.
     """
     return git.with_variables(GIT_INDEX_FILE=str(git.folder / "own-index"))
 
 
 def with_user_object_store(git: Git) -> Git:
-    """Return a ``Git`` that writes new objects to the user's repository.
+    """Return a ``Git`` that writes new objects to the user's repository instead of the isolated repository.
 
-    No ref points to them, so `git gc` deletes them later.
+    No ref points to those objects, so `git gc` deletes them later.
     """
     return git.with_variables(GIT_OBJECT_DIRECTORY=str(git.folder.parent))

@@ -1,7 +1,7 @@
-"""Applies a change to another base, without a checkout.
+"""Applies a change to another base commit, without a checkout.
 
-Two submissions on one task begin at different commits of the target. To compare them without the work that others have
-merged in between, the earlier one is first applied to the base of the later one.
+Two submissions of one task may begin at different commits of the target branch. To compare them without the work that
+was merged in between, the earlier submission is first applied to the base of the later submission.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Renders the diff rows of files for the page. Syntax highlighting and large files run in a separate process.
+"""Renders the diff rows of files for the web page. Syntax highlighting and large files are handled in a child process.
 
-They take seconds, and a lexer may never finish on some files. The event loop of `swoosh up` also sends the agents'
-heartbeats, so it only waits for the result. The process reads a ``RenderJob`` and prints JSON.
+Such work takes seconds, and a lexer may never finish on some files. The event loop of `swoosh up` also sends the
+agents' heartbeats, so it must not do that work itself. The child process reads a ``DiffRenderJob`` and prints JSON.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ _QUICK_BYTES, _QUICK_LINES = 400_000, 10_000
 """So much is laid out without colours sooner than a process starts."""
 
 
-class RenderJob(msgspec.Struct):
+class DiffRenderJob(msgspec.Struct):
     """Holds the files whose diff is to be rendered.
 
-    With ``colours``, they get syntax highlighting, and their changed words are marked.
+    If ``colours`` is set, the files get syntax highlighting, and their changed words are marked.
     """
 
     files: list[FileDiffSource]
@@ -41,7 +41,7 @@ class RenderJob(msgspec.Struct):
         return not self.colours and is_small and sum(each.count(b"\n") for each in contents) <= _QUICK_LINES
 
 
-async def render_diff_json(job: RenderJob) -> bytes:
+async def render_diff_json(job: DiffRenderJob) -> bytes:
     """Render the sections of each file as a JSON array. If the caller is cancelled, the child process ends.
 
     Raises:
@@ -59,12 +59,14 @@ async def render_diff_json(job: RenderJob) -> bytes:
     return done.stdout
 
 
-def _encode_sections(job: RenderJob) -> bytes:
-    return msgspec.json.encode(list(lay_out_files(job)))
+def _encode_sections(job: DiffRenderJob) -> bytes:
+    return msgspec.json.encode(list(build_sections_per_file(job)))
 
 
-def lay_out_files(job: RenderJob) -> Iterator[list[DiffSection]]:
-    """Yield the diff sections of each file. With colours, this uses a timer signal, so it must run in the main
+def build_sections_per_file(job: DiffRenderJob) -> Iterator[list[DiffSection]]:
+    """Yield the diff sections of each file in the job.
+
+    If the job asks for colours, a timer signal limits the highlighting, so this function must then run in the main
     thread.
     """
     seconds_left = JOB_SECONDS
@@ -95,9 +97,9 @@ def _add_syntax_styles(side: DiffSide, name: str) -> None:
 
 @contextmanager
 def _limit_cpu_time(seconds: float) -> Iterator[None]:
-    """Raise ``TimeoutError`` in the block once it has used ``seconds`` of CPU time.
+    """Raise ``TimeoutError`` in the ``with`` block once the block has used ``seconds`` of CPU time.
 
-    That also interrupts a regular expression.
+    The timeout also interrupts a running regular expression match.
     """
 
     def expire(*_: object) -> None:
@@ -112,5 +114,5 @@ def _limit_cpu_time(seconds: float) -> Iterator[None]:
 
 
 if __name__ == "__main__":
-    given = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=RenderJob)
+    given = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=DiffRenderJob)
     sys.stdout.buffer.write(_encode_sections(given))

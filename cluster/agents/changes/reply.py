@@ -31,9 +31,9 @@ _EDITOR_HELP_LINES = (
     "> If you write nothing, no verdict is given.",
 )
 QuotedDiffLine = tuple[str, LineComment | None]
-"""This pairs a quoted line with the empty comment that belongs there.
+"""Pairs a quoted line of the review text with an empty ``LineComment`` for the file and line that it shows.
 
-The comment is None for a line that continues the previous one.
+The comment is None for a quoted line that only continues the previous quoted line.
 """
 
 
@@ -58,13 +58,13 @@ class EditorReview:
 
     @property
     def initial_text(self) -> str:
-        """This is the text that the editor shows before the reviewer has written anything."""
+        """Return the text that the editor shows before the reviewer has written anything."""
         return "\n".join(["", "", *_EDITOR_HELP_LINES, *(line for line, _ in self._quoted), ""])
 
     def parse_edited_text(self, text: str) -> tuple[str, list[LineComment]]:
-        """Extract the reason and the line comments.
+        """Return the verdict's reason and the line comments that the reviewer has written in the editor.
 
-        Treat each line that was not in the initial text as written by the reviewer.
+        Each line that was not in the initial text counts as written by the reviewer.
         """
         positions = defaultdict(list)
         for position, (line, _) in enumerate(self._quoted):

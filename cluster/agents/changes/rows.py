@@ -16,11 +16,14 @@ from cluster.agents.changes.visible import escape_invisible_characters, find_inv
 from cluster.agents.changes.words import find_changed_words
 
 DIFF_CONTEXT_LINES = 3
-"""This many unchanged lines are shown around a change."""
+"""Sets how many unchanged lines are shown before and after a change."""
 CHANGED, INVISIBLE = "changed", "invisible"
 """The styles of a changed word and of a character that is spelled out. All other styles are kinds of syntax."""
 _HIDDEN_LINES_MIN = 4
-"""Fewer lines are not hidden, since they take no more room than the button that would show them."""
+"""Is the smallest run of unchanged lines that a diff hides.
+
+A shorter run takes no more room than the button that would expand it.
+"""
 
 
 class DiffRow(msgspec.Struct, array_like=True, omit_defaults=True):
@@ -37,14 +40,14 @@ class DiffRow(msgspec.Struct, array_like=True, omit_defaults=True):
 
     @property
     def text(self) -> str:
-        """This is the text of the line without styles."""
+        """Return the text of the line without styles."""
         return "".join(text for text, _ in self.spans)
 
 
 class DiffSection(msgspec.Struct):
-    """Groups rows that are shown or hidden together.
+    """Groups rows of a diff that are shown or hidden together.
 
-    A hidden section has the ``heading`` of the change that follows it.
+    In a hidden section, ``heading`` names the function or section that encloses the next change.
     """
 
     rows: list[DiffRow]

@@ -11,12 +11,15 @@ from collections.abc import Iterator
 
 _NOT_PRINTABLE_ASCII = re.compile(r"[^\t -~]")
 _BLANK_LETTERS = re.compile("[\u034f\u115f\u1160\u3164\uffa0]")
-"""These letters and marks have no visible shape. Some languages allow them in identifiers."""
+"""Matches letters and marks that have no visible shape. Some programming languages allow them in identifiers."""
 _JOINERS_AND_SELECTORS = re.compile("[\u200c\u200d\ufe00-\ufe0f\U000e0100-\U000e01ef]")
-"""This matches joiners and variation selectors. Emoji and some scripts need them; anywhere else they only hide data."""
+"""Matches zero-width joiners and variation selectors.
+
+Emoji and some scripts need these characters, and anywhere else they only hide data.
+"""
 _CONTROL_CHARACTER_NAMES = {"\0": "NUL", "\n": "LF", "\r": "CR", "\x1b": "ESC"}
 _ESCAPED_BYTE_CODE_POINTS = range(0xDC80, 0xDD00)
-"""``surrogateescape`` maps bytes that are not UTF-8 to these code points."""
+"""Holds the code points to which Python's ``surrogateescape`` handler maps bytes that are not UTF-8."""
 
 
 def find_invisible_characters(text: str) -> Iterator[tuple[int, str]]:

@@ -8,12 +8,12 @@ from difflib import SequenceMatcher
 from itertools import accumulate
 
 CharacterRanges = list[tuple[int, int]]
-"""Each pair holds the start and end of a part of a line, as in a slice."""
+"""Lists parts of a line as pairs of start and end positions, as in a slice."""
 
 _TOKEN_PATTERN = re.compile(r"\w+|\s+|.", re.DOTALL)
 _LINE_CHARS_MAX = 1_000
 _LOOK_AHEAD_LINES = 8
-"""A removed line is compared with at most this many added lines to find its replacement."""
+"""Limits how many added lines a removed line is compared with to find its replacement."""
 
 
 def find_changed_words(
@@ -36,9 +36,10 @@ def find_changed_words(
 
 
 def _diff_line_words(old: str, new: str) -> tuple[CharacterRanges, CharacterRanges] | None:
-    """Return the changed ranges of two lines.
+    """Return the ranges of characters that differ in the ``old`` line and in the ``new`` line.
 
-    Return None if less than a third is unchanged, since the highlights would then cover nearly everything.
+    Return None if a line is too long to compare, or if less than a third of the text is unchanged, since the highlights
+    would then cover nearly everything.
     """
     if max(len(old), len(new)) > _LINE_CHARS_MAX:
         return None
@@ -56,7 +57,10 @@ def _diff_line_words(old: str, new: str) -> tuple[CharacterRanges, CharacterRang
 
 
 def _append_range(parts: CharacterRanges, line: str, start: int, end: int) -> None:
-    """Append a range. Join it with the previous range if only spaces lie between them."""
+    """Append the range from ``start`` to ``end`` to ``parts``.
+
+    Join it with the previous range if ``line`` has only white space between the two.
+    """
     if parts and not line[parts[-1][1] : start].strip():
         start = parts.pop()[0]
     if start < end:

@@ -1,8 +1,8 @@
 """Preserves the cache folders that the user has configured from one check to the next.
 
 Between checks, the caches are stored beside the workspaces, where the sandbox hides them. They are moved and never
-copied. So a cache is either complete in its storage folder, or it is in a workspace. In the second case it is lost with
-that workspace if the merger is killed.
+copied. So a cache is either complete in its storage folder, or is in a workspace. If the merger is killed while a cache
+is in a workspace, the cache is lost with that workspace.
 """
 
 from __future__ import annotations
@@ -15,8 +15,10 @@ from pathlib import Path, PurePosixPath
 from cluster.agents.workspace.folders import delete_folders
 from swoosh.hashing import compute_hex_digest
 
-FOLDER = "_caches"
-"""The folder beside the workspaces in which caches are stored. No agent can have this name."""
+CACHE_STORAGE_FOLDER = "_caches"
+"""Names the folder beside the agents' workspaces in which the caches of checks are stored. No agent can have this
+name.
+"""
 
 
 class CheckCaches:
@@ -26,34 +28,35 @@ class CheckCaches:
     """
 
     def __init__(self, root: Path, workspace: Path, names: Iterable[str]) -> None:
-        self._folder, self._workspace = root / FOLDER, workspace
+        self._folder, self._workspace = root / CACHE_STORAGE_FOLDER, workspace
         paths = {name: PurePosixPath(name) for name in sorted(names)}  # an outer folder goes before those in it
-        self._configured = {self._storage_path(path) for path in paths.values()}
+        self._configured = {self._build_storage_path(path) for path in paths.values()}
         self.unusable = [name for name, path in paths.items() if not self._is_usable_path(path)]
         self._paths = [path for name, path in paths.items() if name not in self.unusable]
 
-    async def move_in(self) -> None:
+    async def move_into_workspace(self) -> None:
         """Move the caches into the workspace, and delete stored caches that are no longer configured."""
         if stale := [each for each in self._folder.glob("*") if each not in self._configured]:
             await delete_folders(*stale)
         for path in self._paths:
-            if _is_real_folder(self._storage_path(path)) and self._is_usable_path(path):
+            if _is_real_folder(self._build_storage_path(path)) and self._is_usable_path(path):
                 with suppress(OSError):  # the check then runs without it
                     (self._workspace / path).parent.mkdir(parents=True, exist_ok=True)
-                    self._storage_path(path).rename(self._workspace / path)
+                    self._build_storage_path(path).rename(self._workspace / path)
 
-    def move_out(self) -> None:
-        """Move the caches out of the workspace, except any that has become a symbolic link.
+    def move_out_of_workspace(self) -> None:
+        """Move the caches from the workspace back to their storage folder, except any cache that has become a symbolic
+        link.
 
-        Call this only when no command is running there.
+        Call this only when no command is running in the workspace.
         """
         for path in self._paths:
             if _is_real_folder(self._workspace / path):
                 with suppress(OSError):  # the next check then runs without it
                     self._folder.mkdir(exist_ok=True)
-                    (self._workspace / path).rename(self._storage_path(path))
+                    (self._workspace / path).rename(self._build_storage_path(path))
 
-    def _storage_path(self, path: PurePosixPath) -> Path:
+    def _build_storage_path(self, path: PurePosixPath) -> Path:
         return self._folder / compute_hex_digest("folder", os.fsencode(path))[:16]
 
     def _is_usable_path(self, path: PurePosixPath) -> bool:
@@ -65,5 +68,5 @@ class CheckCaches:
 
 
 def _is_real_folder(path: Path) -> bool:
-    """Return whether the path is a folder, and contains no symbolic link."""
+    """Return whether ``path`` is a folder, and none of the path's components is a symbolic link."""
     return os.path.isdir(path) and os.path.realpath(path) == str(path)

@@ -24,20 +24,20 @@ _OUTPUT, _FAILED = ".log", ".failed"
 _CHUNK_BYTES = 1 << 20
 
 
-def output_file(home: Home, output: str) -> Path:
-    """Return the path of the output with this hash.
+def get_check_output_path(home: Home, output: str) -> Path:
+    """Return the path of the stored check output whose hash is ``output``.
 
     The file exists only if the check ran on this machine, and its output has not been deleted since.
     """
-    return output_folder(home) / f"{output}{_OUTPUT}"
+    return get_check_output_folder(home) / f"{output}{_OUTPUT}"
 
 
-def running_output_file(home: Home, name: str) -> Path:
+def get_running_output_path(home: Home, name: str) -> Path:
     """Return the path to which a command writes its output while it runs."""
-    return output_folder(home) / "running" / name
+    return get_check_output_folder(home) / "running" / name
 
 
-def store_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
+def store_check_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
     """Join the output of several commands into one stored file, and return its hash.
 
     ``parts`` maps each output file to the command that wrote it.
@@ -57,23 +57,23 @@ def store_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
                 joined.write(b"\n")
         joined.seek(0)
         output = digest_file(iter(partial(joined.read, _CHUNK_BYTES), b""))
-    file = output_file(home, output)
+    file = get_check_output_path(home, output)
     if failed:
         file.with_suffix(_FAILED).touch()
     draft.replace(file)
-    _delete_old_outputs(output_folder(home))
+    _delete_old_outputs(get_check_output_folder(home))
     return output
 
 
 def list_output_files(home: Home) -> tuple[list[Path], list[Path]]:
     """Return two lists: the stored files of the checks that have passed, and those of the checks that have failed."""
-    outputs = list(output_folder(home).glob(f"*{_OUTPUT}"))
-    marks = set(output_folder(home).glob(f"*{_FAILED}"))
+    outputs = list(get_check_output_folder(home).glob(f"*{_OUTPUT}"))
+    marks = set(get_check_output_folder(home).glob(f"*{_FAILED}"))
     passes = [each for each in outputs if each.with_suffix(_FAILED) not in marks]
     return passes, [*marks, *(each for each in outputs if each.with_suffix(_FAILED) in marks)]
 
 
-def output_folder(home: Home) -> Path:
+def get_check_output_folder(home: Home) -> Path:
     """Return the folder with the output of all checks."""
     return home.folder / "checks"
 
@@ -89,7 +89,9 @@ def _delete_old_outputs(folder: Path) -> None:
 
 
 def _find_files_over_limits(folder: Path, names: Iterable[str]) -> list[str]:
-    """Return the oldest files, which must be deleted to stay within the limits. The newest file always stays."""
+    """Return the oldest of the output files ``names``, which must be deleted to stay within ``FILES_MAX`` and
+    ``BYTES_MAX``. Never return the newest file.
+    """
     files, size = list[tuple[int, int, str]](), 0
     for name in names:
         with suppress(FileNotFoundError):  # another process has deleted it

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.agents.checks.output import output_file
+from cluster.agents.checks.output import get_check_output_path
 from cluster.agents.home import Home
 from swoosh.state import Check
 
@@ -14,6 +14,6 @@ def describe_output_location(home: Home | None, check: Check) -> str | None:
     """
     if not check.output:
         return None
-    if home and (path := output_file(home, check.output)).is_file():
+    if home and (path := get_check_output_path(home, check.output)).is_file():
         return str(path)
     return f".git/swoosh/checks/{check.output}.log in the repository where the check ran, if it is still kept"

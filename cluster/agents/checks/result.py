@@ -6,11 +6,11 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-OnStart = Callable[[], Awaitable[None]] | None
+CheckStartCallback = Callable[[], Awaitable[None]] | None
 
 
 class CheckStatus(Enum):
-    """How a check has ended."""
+    """Says how a run of the project's setup command and check has ended."""
 
     PASSED = auto()
     FAILED = auto()
@@ -20,10 +20,10 @@ class CheckStatus(Enum):
 
 @dataclass(frozen=True, slots=True)
 class CheckResult:
-    """The result of running the setup command and the check on one commit.
+    """Holds the result of running the setup command and the check on one commit.
 
     ``text`` says how a failed command ended, and includes its last lines. ``output`` is the hash (``sha256-…``) under
-    which the complete output is stored. It is empty if no command ran. ``rewritten`` lists the tracked files that the
+    which the complete output is stored, or is empty if no command ran. ``rewritten`` lists the tracked files that the
     commands have changed, if they passed.
     """
 
@@ -34,5 +34,8 @@ class CheckResult:
 
     @property
     def passed(self) -> bool:
-        """Whether the setup command and the check succeeded. A command that the project lacks counts as a success."""
+        """Return whether the setup command and the check succeeded.
+
+        A command that the project has not configured counts as a success.
+        """
         return self.status is CheckStatus.PASSED

@@ -12,8 +12,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from cluster.agents.checks.caches import CheckCaches
-from cluster.agents.checks.output import running_output_file, store_output
-from cluster.agents.checks.result import CheckResult, CheckStatus, OnStart
+from cluster.agents.checks.output import get_running_output_path, store_check_output
+from cluster.agents.checks.result import CheckResult, CheckStartCallback, CheckStatus
 from cluster.agents.checks.turns import CheckLock
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
@@ -26,12 +26,12 @@ from swoosh.text import replace_unprintable
 
 _LINES, _CHARS = 30, 3_000
 _SANDBOX_FILE, _SECONDS_FILE = "check-sandbox", "check-seconds"
-_NOT_FOUND = 127
-"""The shell's exit code for a program that does not exist."""
+_COMMAND_NOT_FOUND_EXIT_CODE = 127
+"""Is the shell's exit code for a program that does not exist."""
 
 
 async def run_check(
-    workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None
+    workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback = None
 ) -> CheckResult:
     """Create a workspace, call ``on_start``, and run the setup command and then the check for at most ``seconds``.
 
@@ -45,30 +45,30 @@ async def run_check(
         result = await _run_check_once(workspaces, commit, rules, seconds, on_start)
         if result.passed or was_alone():
             return result
-    async with lock.exclusive():
+    async with lock.hold_exclusive():
         return await _run_check_once(workspaces, commit, rules, seconds, on_start)
 
 
 async def _run_check_once(
-    workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: OnStart
+    workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback
 ) -> CheckResult:
     await workspaces.remove_stray_files()
-    workspace = await workspaces.open_clean("check", commit, rules, setup=False)
+    workspace = await workspaces.create_clean_workspace("check", commit, rules, setup=False)
     try:
         if on_start:
             await on_start()
         caches = CheckCaches(workspaces.root, workspace.folder, rules.caches or ())
-        await caches.move_in()
-        result = await run_commands(workspaces, workspace, rules.setup or "", rules.check, seconds)
+        await caches.move_into_workspace()
+        result = await run_setup_and_check(workspaces, workspace, rules.setup or "", rules.check, seconds)
         if result.passed:
             result = replace(result, rewritten=await list_rewritten_files(workspace))
-            caches.move_out()
+            caches.move_out_of_workspace()
         return result
     finally:
         await workspace.discard()
 
 
-async def run_commands(
+async def run_setup_and_check(
     workspaces: WorkspaceFactory,
     workspace: GitWorkspace,
     setup: str,
@@ -90,7 +90,9 @@ async def run_commands(
     for script, failure, name in steps:
         if not script:
             continue
-        output = OutputFile(running_output_file(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line)
+        output = OutputFile(
+            get_running_output_path(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line
+        )
         outputs[output.path] = script
         if failure is CheckStatus.SETUP_FAILED:
             ended = await workspace.run_setup_script(script, output)
@@ -98,11 +100,11 @@ async def run_commands(
             prepared = workspace.command(("sh", "-c", script))
             ended = await run_command(prepared, output=output, seconds=seconds, clock=workspaces.clock)
         if not ended.succeeded:
-            is_missing = failure is CheckStatus.FAILED and ended.code == _NOT_FOUND
+            is_missing = failure is CheckStatus.FAILED and ended.code == _COMMAND_NOT_FOUND_EXIT_CODE
             status = CheckStatus.PROGRAM_MISSING if is_missing else failure
-            text = f"{name} {ended}:\n{output.tail(_LINES, _CHARS) or '(it printed nothing)'}"
+            text = f"{name} {ended}:\n{output.read_sanitized_tail(_LINES, _CHARS) or '(it printed nothing)'}"
             break
-    return CheckResult(status, text, store_output(workspaces.home, outputs, failed=bool(text)) if outputs else "")
+    return CheckResult(status, text, store_check_output(workspaces.home, outputs, failed=bool(text)) if outputs else "")
 
 
 async def list_rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
@@ -142,7 +144,9 @@ def _replace_file(file: Path, text: str) -> None:
 
 
 def choose_check_sandbox(home: Home, own: SandboxMode) -> SandboxMode:
-    """Return the sandbox mode of the merge queue's checks, or the caller's ``own`` mode if that is stricter."""
+    """Return the stricter of two sandbox modes: the stored mode of the merge queue's checks, and the caller's
+    ``own`` mode.
+    """
     with suppress(FileNotFoundError, ValueError):
         return max(own, SandboxMode((home.folder / _SANDBOX_FILE).read_text()), key=list(SandboxMode).index)
     return own

@@ -14,32 +14,32 @@ from cluster.agents.policy.submissions.findings import format_finding
 from cluster.agents.policy.submissions.gate_rules import limit_board_notes
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.outcome import Code
-from swoosh.regions.board.submissions import NOTES_MAX
+from swoosh.regions.board.submissions import SUBMISSION_NOTES_MAX
 from swoosh.state import AttemptOutcome, Finding, SteeringAction
 
 StepInputs = dict[str, Any]
 InputsFallback = Callable[[StepInputs], StepInputs]
-"""A fallback converts the inputs of a step to those of the previous statechart."""
+"""Converts the inputs of a step to the inputs that the previous statechart version expects."""
 
 
-def omit_inputs(*names: str) -> InputsFallback:
+def build_omitting_fallback(*names: str) -> InputsFallback:
     """Return a fallback that removes the named inputs."""
     return lambda inputs: {name: value for name, value in inputs.items() if name not in names}
 
 
 def convert_conflict_to_failure(inputs: StepInputs) -> StepInputs:
-    """Convert the inputs so that a conflict reopens the task as a failed attempt.
+    """Convert the inputs of TASK_REOPENED so that a merge conflict reopens the task as a failed attempt.
 
-    Statechart 4 has no other way to report a conflict.
+    Statechart version 4 has no other way to report a conflict.
     """
     failed = inputs["failed"] or inputs.get("conflict", False)
-    return omit_inputs("conflict", "files", "fails_with")(inputs) | {"failed": failed}
+    return build_omitting_fallback("conflict", "files", "fails_with")(inputs) | {"failed": failed}
 
 
 def _convert_outcome_to_failed_flag(inputs: StepInputs) -> StepInputs:
-    """Replace the attempt's outcome with a ``failed`` flag.
+    """Replace the attempt's ``outcome`` in the inputs with a ``failed`` flag, for statechart version 4.
 
-    Statechart 4 has no waits, so only a failure keeps a task from being retried forever.
+    That version cannot make a task wait, so only counting a failure keeps a task from being retried forever.
     """
     if "outcome" not in inputs:
         return inputs
@@ -48,23 +48,29 @@ def _convert_outcome_to_failed_flag(inputs: StepInputs) -> StepInputs:
 
 
 def _convert_findings_to_remarks(inputs: StepInputs) -> StepInputs:
-    """Turn findings into remarks for the reviewer, because statechart 5 has no findings.
+    """Turn a submission's findings into remarks for the reviewer, because statechart version 5 has no findings.
 
-    Also remove the runs, the base and the change, which it does not record.
+    Also remove the inputs ``runs``, ``base`` and ``change``, which that version does not record.
     """
-    older = omit_inputs("findings", "runs", "base", "change")(inputs)
+    older = build_omitting_fallback("findings", "runs", "base", "change")(inputs)
     if sentences := [format_finding(Finding(**each)) for each in inputs.get("findings", ())]:
-        older["remarks"] = [*sentences, *inputs.get("remarks", ())][:NOTES_MAX]
+        older["remarks"] = [*sentences, *inputs.get("remarks", ())][:SUBMISSION_NOTES_MAX]
     return older
 
 
 def _convert_unpushed_to_hold(inputs: StepInputs) -> StepInputs:
-    """Replace ``unpushed`` with a hold that asks a person to push, because statechart 5 cannot wait for a push."""
+    """Replace a submission's ``unpushed`` input with a hold, a note that asks a person to push the commit before
+    approving it.
+
+    Statechart version 5 cannot wait for a push.
+    """
     if not (push := inputs.get("unpushed")):
         return inputs
     command = f"git push REMOTE {inputs['commit']}:refs/heads/swoosh/tasks/{inputs['task']}"
     hold = f"it is only on {push['machine']}. Before you approve it, type there: {command}. Cause: {push['reason']}"
-    return omit_inputs("unpushed")(inputs) | {"holds": list(limit_board_notes([hold, *inputs.get("holds", ())]))}
+    return build_omitting_fallback("unpushed")(inputs) | {
+        "holds": list(limit_board_notes([hold, *inputs.get("holds", ())]))
+    }
 
 
 def _omit_acceptance_commands(inputs: StepInputs) -> StepInputs:
@@ -74,37 +80,44 @@ def _omit_acceptance_commands(inputs: StepInputs) -> StepInputs:
     """
     if "proposal" not in inputs:
         return inputs
-    return inputs | {"proposal": [*map(omit_inputs("acceptance"), inputs["proposal"])]}
+    return inputs | {"proposal": [*map(build_omitting_fallback("acceptance"), inputs["proposal"])]}
 
 
-_omit_heartbeat_details = omit_inputs("usage", "messages", "withdraws")
+_omit_heartbeat_details = build_omitting_fallback("usage", "messages", "withdraws")
 
-FALLBACKS: Mapping[str, Sequence[InputsFallback]] = {
+FALLBACKS_BY_TRANSITION: Mapping[str, Sequence[InputsFallback]] = {
     "TASK_RENEWED": [_omit_heartbeat_details],
     "TASK_DONE": [
         _convert_unpushed_to_hold,
         _convert_findings_to_remarks,
         _omit_acceptance_commands,
-        omit_inputs("remarks", "attempt", "signature"),  # not `holds`: agents could then approve held work
+        build_omitting_fallback("remarks", "attempt", "signature"),  # not `holds`: agents could then approve held work
     ],
     "TASK_RETURNED": [_convert_outcome_to_failed_flag],
-    "TASK_DELAYED": [omit_inputs("cause")],
-    "TASK_DELIVERY_SET": [omit_inputs("stacks")],
-    "TASK_DELIVERED": [omit_inputs("content", "altered")],
-    "TASK_MERGED": [omit_inputs("check", "pull_request")],
-    "TASK_REOPENED": [omit_inputs("cause", "against"), convert_conflict_to_failure],
+    "TASK_DELAYED": [build_omitting_fallback("cause")],
+    "TASK_DELIVERY_SET": [build_omitting_fallback("stacks")],
+    "TASK_DELIVERED": [build_omitting_fallback("content", "altered")],
+    "TASK_MERGED": [build_omitting_fallback("check", "pull_request")],
+    "TASK_REOPENED": [build_omitting_fallback("cause", "against"), convert_conflict_to_failure],
 }
-"""This lists the fallbacks of each step, from the newest statechart to the oldest."""
+"""Maps each transition to the functions that convert its inputs for older statecharts, ordered from the newest
+statechart to the oldest.
+"""
 
 
 class CompatibleBoard(Board):
-    """Extends ``Board`` for drivers with fallbacks, so that it works with statechart 4 and later."""
+    """Extends ``Board`` so that drivers work with statechart version 4 and later.
 
-    _fallbacks = FALLBACKS
+    It resends a step in an older form if the cluster does not know the newest form.
+    """
+
+    _fallbacks = FALLBACKS_BY_TRANSITION
     _sends_plain_heartbeats = False
-    """Once set, this stays true until the next claim.
+    """Says whether heartbeats omit the details that an older statechart refuses.
 
-    A refusal for each heartbeat would flood the nodes' list of refusals.
+    Once set, it stays true until the next task is claimed.
+
+    Otherwise a refusal for each heartbeat would flood the nodes' list of refusals.
     """
 
     async def _propose_step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
@@ -129,8 +142,9 @@ class CompatibleBoard(Board):
 
 
 def _needs_older_form(outcome: Outcome) -> bool:
-    """Return whether the step should be resent in an older form.
+    """Return whether ``outcome`` shows that the step should be resent in the form of an older statechart.
 
-    That includes the retry of a step that was applied in an older form and whose response was lost.
+    That is so if the statechart is too old, or if the idempotency key was already used. The latter happens on a retry
+    of a step that was applied in an older form and whose response was lost.
     """
     return is_chart_too_old(outcome) or (isinstance(outcome, Refused) and outcome.code == Code.IDEM_KEY_REUSED)

@@ -14,18 +14,18 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.agents.compatibility.board import (
-    FALLBACKS,
+    FALLBACKS_BY_TRANSITION,
     CompatibleBoard,
     StepInputs,
+    build_omitting_fallback,
     convert_conflict_to_failure,
-    omit_inputs,
 )
 from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Client, Outcome, Refused
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.merkle import MerkleMap
-from swoosh.regions.board.checks import CheckReport, with_check
+from swoosh.regions.board.checks import CheckReport, add_finished_check
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import (
     BoardTask,
@@ -42,8 +42,8 @@ from swoosh.state import (
 
 _DELIVERY_RULE_RETRY_SECONDS = 10.0
 _WARNINGS_RETRY_SECONDS = 600.0
-"""After these intervals the cluster is asked again to record the rule or the warnings, since it may have been
-upgraded.
+"""Sets how long a merger waits before it again asks the cluster to record the warnings kept in memory, since the
+cluster may have been upgraded. The constant above does the same for the delivery rule.
 """
 _QUEUE_RECORDING_TRANSITIONS = ("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_DELIVERED")
 
@@ -54,7 +54,10 @@ class MergerBoard(CompatibleBoard):
     def __init__(self, client: Client, project: str, clock: Clock) -> None:
         super().__init__(client, project)
         self._clock = clock
-        self._fallbacks = {**FALLBACKS, "TASK_REOPENED": [self._limit_free_conflicts, convert_conflict_to_failure]}
+        self._fallbacks = {
+            **FALLBACKS_BY_TRANSITION,
+            "TASK_REOPENED": [self._count_repeated_conflict_as_failure, convert_conflict_to_failure],
+        }
         self._latest = BoardSnapshot(TaskRules(), {})
         self._queue: MergeQueue | None = None
         self._delivery: Delivery | None = None
@@ -67,7 +70,9 @@ class MergerBoard(CompatibleBoard):
 
     @property
     def shares_checks(self) -> bool:
-        """Return whether the board also shows the checks of other mergers, and those from before a restart."""
+        """Return whether checks are recorded in the cluster's log, so that the board also shows the checks of other
+        mergers and those from before a restart.
+        """
         return self._queue is None
 
     @property
@@ -77,12 +82,14 @@ class MergerBoard(CompatibleBoard):
 
     @property
     def unrecorded_warnings(self) -> list[MergeWarning]:
-        """These warnings are not in the log, so only this process knows them."""
+        """Return the merger's warnings that the cluster's statechart is too old to record, and that only this
+        process therefore knows.
+        """
         return list(self._warnings.values())
 
     async def snapshot(self) -> FullBoardSnapshot:
         """Read the board, and merge in the state that is kept in memory."""
-        await self._record_if_upgraded()
+        await self._retry_recording_memory_state()
         snapshot = await super().snapshot()
         if snapshot.board.rules.delivery:
             self._delivery, self._queue, self._accepted = None, None, {}
@@ -99,7 +106,7 @@ class MergerBoard(CompatibleBoard):
             queue = replace(queue, warnings=(*(queue.warnings or ()), *self._warnings.values()))
         return snapshot._replace(board=self._latest, queue=queue)
 
-    async def _record_if_upgraded(self) -> None:
+    async def _retry_recording_memory_state(self) -> None:
         now = self._clock.monotonic()
         if self._delivery and now >= self._rule_due:
             await self.set_delivery(self._delivery)
@@ -120,7 +127,10 @@ class MergerBoard(CompatibleBoard):
         return outcome
 
     async def _apply_in_memory(self, transition: str, inputs: StepInputs) -> Outcome | None:
-        """Apply a step to the in-memory state. Return None if that state cannot replace the log for this step."""
+        """Apply a step that the cluster's statechart does not know to the state kept in memory, and return its outcome.
+
+        Return None if this kind of step cannot be kept in memory instead of the log.
+        """
         now_ms, queue = self._clock.wall_us() // 1000, self._queue or MergeQueue()
         match transition:
             case "MERGE_WARNING_RAISED":
@@ -155,23 +165,25 @@ class MergerBoard(CompatibleBoard):
     def _apply_check_in_memory(self, report: CheckReport, queue: MergeQueue, now_ms: int) -> None:
         rules = TaskRules(check=report.command, setup=report.setup)
         checked = MerkleMap({each.task: self._get_task(each.task) for each in report.submissions})
-        after = with_check(Tasks("OPEN", rules, checked, queue), report, now_ms)
+        after = add_finished_check(Tasks("OPEN", rules, checked, queue), report, now_ms)
         self._queue = after.queue or queue
         self._accepted.update(after.entries.entries())
 
     def _get_task(self, name: str) -> BoardTask:
         return self._accepted.get(name) or self._latest.tasks[name]
 
-    def _limit_free_conflicts(self, inputs: StepInputs) -> StepInputs:
-        """Report a conflict as a failure if it repeats or exceeds the retry limit.
+    def _count_repeated_conflict_as_failure(self, inputs: StepInputs) -> StepInputs:
+        """Convert the inputs of TASK_REOPENED for statechart version 5, which never counts a merge conflict as a failed
+        attempt.
 
-        Statechart 5 itself never counts a conflict as a failed attempt.
+        Report the conflict as a failure if the same conflict has occurred before, or if the task has used up its free
+        retries.
         """
         if "cause" not in inputs:
             return inputs
         known = self._conflicts.setdefault(inputs["task"], {})
         source = known[self._get_task(inputs["task"]).claims] = ConflictSource(inputs["cause"], inputs["against"])
-        older = omit_inputs("cause", "against")(inputs)
+        older = build_omitting_fallback("cause", "against")(inputs)
         return (
             convert_conflict_to_failure(older)
             if list(known.values()).count(source) > 1 or len(known) >= FREE_RETRIES_MAX

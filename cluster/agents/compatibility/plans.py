@@ -10,14 +10,15 @@ from swoosh.outcome import Code
 
 _BASIC_TASK_FIELDS = ("id", "title", "text", "after")
 _STATECHART_4_DEPENDENCIES_MAX = 64
-"""Statechart 4 allows a task this many dependencies."""
+"""Limits the number of dependencies of a task in statechart version 4."""
 
 
 async def add_tasks_with_fallback(board: Board, sync: PlanSyncDecision) -> Refused | Unknown | None:
-    """Send the steps of a sync that only adds tasks. Return the outcome of the first step that is not accepted, if any.
+    """Add the tasks of a plan sync to the board, without their priorities, labels and files if the cluster's statechart
+    is too old for those.
 
-    Raises:
-        PlanError: A task has an acceptance command, or more dependencies than the cluster's statechart allows.
+    Return the outcome of the first step that is not accepted, or None if all steps are accepted. Raise ``PlanError`` if
+    the statechart does not support a task's acceptance command or its number of dependencies.
     """
     is_older = False
     for _, tasks in sync.steps:

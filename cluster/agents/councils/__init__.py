@@ -1,1 +1,4 @@
-"""Lets a council of coding agents work on the board: its members' seats, and the steps of its project's life."""
+"""Lets a council of coding agents work on the task board.
+
+It assigns the members' seats, and takes the steps of the project's life cycle.
+"""

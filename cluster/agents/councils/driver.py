@@ -1,7 +1,9 @@
-"""Takes a project whose council works on the board through its life: ingestion, environment, and the cycles.
+"""Drives a project whose council works on the task board through its life cycle: ingestion, preparing the environment,
+and the work cycles.
 
-It reads the board, asks ``policy/cycle.py`` what is due, does that, and starts over. It keeps nothing that a restart
-would miss, and several drivers may serve one project. `swoosh up` and `swoosh helper` run it.
+The driver reads the board, asks ``policy/cycle.py`` which step is due, takes that step, and starts over. It keeps no
+state that a restart would lose, and several drivers may serve one project. `swoosh up` and `swoosh helper` run the
+driver.
 """
 
 from __future__ import annotations
@@ -14,7 +16,13 @@ from typing import Any, NamedTuple
 from cluster.agents.councils import ingestion
 from cluster.agents.councils.briefs import build_brief_steps
 from cluster.agents.councils.interfaces import ProjectContent
-from cluster.agents.councils.policy.cycle import Ingest, Propose, RunTrial, Wait, decide_cycle_step
+from cluster.agents.councils.policy.cycle import (
+    Propose,
+    RunSetupTrial,
+    TakeIngestionStep,
+    WaitInCycle,
+    decide_cycle_step,
+)
 from cluster.agents.interfaces import RepositoryError, SetupFailed
 from cluster.agents.plans.applying import apply_sync_steps
 from cluster.agents.policy.merging.problems import MergerProblem, format_full_warning
@@ -35,11 +43,13 @@ RETRY_SECONDS, ERROR_SECONDS, IDLE_SECONDS = 1.0, 10.0, 60.0
 """How long to wait after a refusal, after an error in the repository, and at most without news."""
 _IGNORED_TRANSITIONS = tuple(each for each in PROGRESS_ONLY_TRANSITIONS if each != "AGENTS_PRESENT")
 _PLANNING_PHASES = ("IDLE", "PLAN")
-_TASKS_NAMED = 8
+_LISTED_NAMES_MAX = 8
 
 
 class _NewestSource(NamedTuple):
-    """The source of the branch's newest commit, when it was read, and what the log said about the branch then."""
+    """Caches the address of the branch's newest commit (``source``), the time at which it was read, and the board's
+    state concerning the branch at that time (``context``).
+    """
 
     source: str
     read_at: float
@@ -47,7 +57,10 @@ class _NewestSource(NamedTuple):
 
 
 class CouncilDriver:
-    """Serves one project. The client of ``board`` needs the role operator or ``proposer:*``."""
+    """Takes the life-cycle steps of one project that has a council.
+
+    The client of ``board`` needs the role operator or ``proposer:*``.
+    """
 
     def __init__(self, board: Board, content: ProjectContent, clock: Clock, say: Callable[[str], None]) -> None:
         self._board, self._content, self._clock, self._say = board, content, clock, say
@@ -62,20 +75,20 @@ class CouncilDriver:
         Raises:
             Rejected: the cluster does not let this caller read the project.
         """
-        await run_until_first_ends(self._watch(), self._serve())
+        await run_until_first_ends(self._watch_board_changes(), self._take_due_steps())
 
-    async def _watch(self) -> None:
+    async def _watch_board_changes(self) -> None:
         async for _ in self._board.changes(*_IGNORED_TRANSITIONS):
             self._changed.set()
 
-    async def _serve(self) -> None:
+    async def _take_due_steps(self) -> None:
         while True:
             self._changed.clear()
             try:
                 snapshot = await self._board.snapshot()
                 if snapshot.board.council is None:
                     return
-                seconds = await self._advance(snapshot, snapshot.board.council)
+                seconds = await self._take_next_step(snapshot, snapshot.board.council)
             except Unavailable as error:
                 seconds = max(RETRY_SECONDS, error.retry_after)
             except (RepositoryError, OSError) as error:
@@ -86,8 +99,11 @@ class CouncilDriver:
                 with suppress(TimeoutError):
                     await run_with_timeout(self._clock, seconds, self._changed.wait())
 
-    async def _advance(self, snapshot: FullBoardSnapshot, council: BoardCouncil) -> float:
-        """Do the next thing that is due. Return how long to wait for news afterwards."""
+    async def _take_next_step(self, snapshot: FullBoardSnapshot, council: BoardCouncil) -> float:
+        """Take the project's next step that is due.
+
+        Return how many seconds to wait for a change of the board afterwards.
+        """
         if council.is_held:
             await self._explain_quarantine()
             return IDLE_SECONDS
@@ -97,37 +113,39 @@ class CouncilDriver:
                 "base": await self._content.find_default_branch(),
                 "target": rules.target or DEFAULT_TARGET_BRANCH,
             }
-            return self._choose_pause(await self._propose("TASK_BRANCHES_SET", branches))
+            return self._choose_pause_seconds(await self._propose("TASK_BRANCHES_SET", branches))
         if not self._has_read_brief:
             return await self._add_brief(snapshot)
         is_current = not is_planning or await self._is_content_current(snapshot, council)
         decision = decide_cycle_step(snapshot, is_content_current=is_current)
-        if isinstance(decision, Propose | Wait):
+        if isinstance(decision, Propose | WaitInCycle):
             await self._clear_warnings(snapshot)
         match decision:
             case Propose() as step:
                 outcome = await self._propose(step.transition, step.inputs, step.window_id)
                 if isinstance(outcome, Accepted) and (news := _describe_step(step, council)):
                     self._say(news)
-                return self._choose_pause(outcome)
-            case Ingest():
-                return await self._ingest(rules)
-            case RunTrial(setup):
-                return await self._run_trial(rules, setup)
-            case Wait(_, seconds):
+                return self._choose_pause_seconds(outcome)
+            case TakeIngestionStep():
+                return await self._take_ingestion_step(rules)
+            case RunSetupTrial(setup):
+                return await self._run_and_record_trial(rules, setup)
+            case WaitInCycle(_, seconds):
                 longest = self._content.poll_seconds if is_planning else IDLE_SECONDS
                 return longest if seconds is None else min(max(seconds, 0.01), longest)
 
     # --- the brief ----------------------------------------------------------------------------------------------------
 
     async def _add_brief(self, snapshot: FullBoardSnapshot) -> float:
-        """Add the brief of a project that a webhook or a request has created, if its board is still empty."""
+        """Turn the design brief into tasks or a goal, if a webhook or a request has created the project and its
+        board is still empty. Return how many seconds to wait afterwards.
+        """
         state = await self._board.client.state(self._board.project, projection=["Meta"])
         meta = state.projection["Meta"] if state else {}
         if meta.get("Formation") and not snapshot.board.tasks:
             try:
                 if failure := await apply_sync_steps(self._board, build_brief_steps(meta["Brief"])):
-                    return self._choose_pause(failure)
+                    return self._choose_pause_seconds(failure)
             except ValueError as error:
                 advice = f"Add one: swoosh task add --project {self._board.project} 'TITLE'"
                 await self._warn(
@@ -141,7 +159,7 @@ class CouncilDriver:
     # --- content and environment --------------------------------------------------------------------------------------
 
     async def _is_content_current(self, snapshot: FullBoardSnapshot, council: BoardCouncil) -> bool:
-        """Return whether the newest commit is the one that was ingested last.
+        """Return whether the newest commit of the project's branch is the commit that was ingested last.
 
         The branch is read again in each cycle, after each merge that the log records, and at the polling interval.
         """
@@ -154,8 +172,8 @@ class CouncilDriver:
             newest = self._newest = _NewestSource(await self._content.find_source(board.rules), now, context)
         return tuple(council.sources) == (newest.source,)
 
-    async def _ingest(self, rules: TaskRules) -> float:
-        state = await self._board.client.state(self._board.project, projection=ingestion.REGIONS)
+    async def _take_ingestion_step(self, rules: TaskRules) -> float:
+        state = await self._board.client.state(self._board.project, projection=ingestion.INGESTION_REGIONS)
         assert state is not None, "the project has a board"
         newest = self._newest.source if self._newest else await self._content.find_source(rules)
         step = await ingestion.prepare_ingestion_step(state, self._content, newest)
@@ -164,20 +182,23 @@ class CouncilDriver:
         outcome = await self._board.client.propose(
             step.transition, project=self._board.project, inputs=step.inputs, decided_on=state.hash_of(region)
         )
-        return self._choose_pause(outcome)
+        return self._choose_pause_seconds(outcome)
 
     async def _explain_quarantine(self) -> None:
-        """If the project is on hold because of a quarantine, say what was found and how to go on."""
+        """If the project is quarantined, tell the user where suspected secrets were found, and how to release the
+        quarantine.
+        """
         project = self._board.project
         state = await self._board.client.state(project, projection=["Policy"])
         if state and (policy := state.projection["Policy"])["Phase"] == "QUARANTINED":
-            places = format_name_list([to_one_line(each["Location"]) for each in policy["Findings"]], _TASKS_NAMED)
-            self._tell_once(
-                f"The project is quarantined, and no agent runs: {to_one_line(policy['Rationale'])}, at {places}. If that "
+            places = format_name_list([to_one_line(each["Location"]) for each in policy["Findings"]], _LISTED_NAMES_MAX)
+            self._report_problem_if_new(
+                f"The project is quarantined, and no agent runs: {to_one_line(policy['Rationale'])}, at {places}. "
+                "If that "
                 f"is no real secret, type: swoosh quarantine release --project {project} --reason 'A test key'"
             )
 
-    async def _run_trial(self, rules: TaskRules, setup: str) -> float:
+    async def _run_and_record_trial(self, rules: TaskRules, setup: str) -> float:
         passed, output = True, ""
         try:
             await self._content.run_trial(rules)
@@ -193,7 +214,7 @@ class CouncilDriver:
         )
         if not isinstance(outcome, Accepted):  # a trial is too expensive to repeat at every change of the board
             await self._clock.sleep(ERROR_SECONDS)
-        return self._choose_pause(outcome)
+        return self._choose_pause_seconds(outcome)
 
     # --- steps and problems -------------------------------------------------------------------------------------------
 
@@ -202,12 +223,15 @@ class CouncilDriver:
             transition, project=self._board.project, inputs=inputs, window_id=window_id, on_stale="resubmit"
         )
 
-    def _choose_pause(self, outcome: Outcome) -> float:
-        """Return how long to wait after a step. Tell the user of a refusal that no later decision will avoid."""
+    def _choose_pause_seconds(self, outcome: Outcome) -> float:
+        """Return how many seconds to wait after a step with this ``outcome``.
+
+        Tell the user if the step was refused for a reason that a retry will not fix.
+        """
         if isinstance(outcome, Accepted):
             return 0.0
         if isinstance(outcome, Refused) and outcome.code in (Code.NOT_AUTHORISED, Code.INPUTS_INVALID):
-            self._tell_once(f"The council cannot go on: {explain_unaccepted_step(outcome)}")
+            self._report_problem_if_new(f"The council cannot go on: {explain_unaccepted_step(outcome)}")
             return ERROR_SECONDS
         return RETRY_SECONDS
 
@@ -217,19 +241,22 @@ class CouncilDriver:
             await self._warn(MergeWarning(MergerProblem.CONTENT_UNAVAILABLE, text, "SWOOSH tries again by itself."))
 
     async def _warn(self, warning: MergeWarning) -> None:
-        """Print a warning and record it, unless it is the same as the last problem."""
-        if self._tell_once(format_full_warning(warning)):
+        """Print a warning and record it on the board, unless it repeats the problem that was reported last."""
+        if self._report_problem_if_new(format_full_warning(warning)):
             await self._board.warn(warning)
 
     async def _clear_warnings(self, snapshot: FullBoardSnapshot) -> None:
-        """Clear the warnings whose cause is gone. It is called once nothing in the repository is left to do."""
+        """Clear the board's warnings about an unusable brief or an unavailable repository, if their cause is gone.
+
+        Call this only when no work in the repository is pending.
+        """
         for each in snapshot.queue.warnings or ():
             is_brief_replaced = each.code == MergerProblem.BRIEF_UNUSABLE and snapshot.board.tasks
             if is_brief_replaced or each.code == MergerProblem.CONTENT_UNAVAILABLE:
                 await self._board.clear_warning(each)
                 self._last_problem = None
 
-    def _tell_once(self, problem: str) -> bool:
+    def _report_problem_if_new(self, problem: str) -> bool:
         is_new, self._last_problem = problem != self._last_problem, problem
         if is_new:
             self._say(problem)
@@ -237,16 +264,19 @@ class CouncilDriver:
 
 
 def _describe_step(step: Propose, council: BoardCouncil) -> str | None:
-    """Return the news for the user about a step that was accepted, if it is worth a line."""
+    """Return a message that tells the user about an accepted ``step``, or None if the step is not worth reporting."""
     match step.transition:
         case "EXECUTION_BEGUN":
             roles = format_name_list([seat.role for seat in council.seats if seat.principal], limits.ROLES_MAX)
             return f"The content is pinned, the environment is ready, and the council is elected: {roles}."
         case "CYCLE_PLAN_LOCKED":
-            return f"Cycle {step.inputs['cycle']} begins, with {format_name_list(list(step.inputs['tasks']), _TASKS_NAMED)}."
+            return (
+                f"Cycle {step.inputs['cycle']} begins, "
+                f"with {format_name_list(list(step.inputs['tasks']), _LISTED_NAMES_MAX)}."
+            )
         case "CYCLE_WORK_ACCEPTED":
             tasks = [each["task"] for each in step.inputs["submissions"]]
-            names = f": {format_name_list(tasks, _TASKS_NAMED)}" if tasks else ""
+            names = f": {format_name_list(tasks, _LISTED_NAMES_MAX)}" if tasks else ""
             return f"Cycle {council.cycle} accepts {format_count_with_noun(len(tasks), 'task')}{names}."
         case _:
             return None

@@ -1,7 +1,8 @@
-"""Finds the next step of ingestion for a council on the board, and does the work in the repository that it needs.
+"""Finds the next step of ingestion for a council that works on the task board, and does the repository work that the
+step needs.
 
-The source names a commit, and is recorded first. So every later step has only one possible result, whichever driver
-takes it.
+The first step records the source, which names one commit. So every later step has only one possible result, whichever
+driver takes it.
 """
 
 from __future__ import annotations
@@ -17,19 +18,22 @@ from swoosh.client import State
 from swoosh.guards import is_finding_released
 from swoosh.state import IngestionRegion, Policy
 
-REGIONS = ("Ingestion", "Policy")
-"""The regions that ``prepare_ingestion_step`` reads."""
+INGESTION_REGIONS = ("Ingestion", "Policy")
+"""Lists the statechart regions that ``prepare_ingestion_step`` reads."""
 
 
 class IngestionStep(NamedTuple):
-    """A transition of ingestion, with its inputs."""
+    """Holds a transition of the ingestion process, with its inputs."""
 
     transition: str
     inputs: dict[str, Any]
 
 
 async def prepare_ingestion_step(state: State, content: ProjectContent, newest: str) -> IngestionStep:
-    """Return the next step toward pinning the source ``newest``. A version that is being built is finished first."""
+    """Return the next step toward ingesting and pinning the commit that the source ``newest`` names.
+
+    If the ingestion of another source is under way, that ingestion is finished first.
+    """
     ingestion = msgspec.convert(state.projection["Ingestion"], IngestionRegion)
     if ingestion.phase == "DISCOVER":
         return IngestionStep("INGESTION_SOURCES_RESOLVED", {"sources": [newest]})

@@ -1,4 +1,4 @@
-"""What a council's driver needs from the project's repository. The simulation has a fake of it."""
+"""Defines what a council's driver needs from the project's repository. The simulation has a fake implementation."""
 
 from __future__ import annotations
 
@@ -14,31 +14,39 @@ class CommitMissing(Exception):
 
 
 class ProjectContent(Protocol):
-    """The repository of a project whose council works on the board.
+    """Gives a council's driver access to the project's repository.
 
     A source is the address of one commit. Every method may raise ``RepositoryError``, after which the driver waits and
-    calls it again.
+    calls the method again.
     """
 
     @property
     def poll_seconds(self) -> float:
-        """How often a project that rests looks for new commits."""
+        """Return the interval, in seconds, at which an idle project looks for new commits."""
         ...
 
     async def find_default_branch(self) -> str:
-        """Return the branch on which work begins if the rules name none."""
+        """Return the branch on which work begins if the board's rules name no base branch."""
         ...
 
     async def find_source(self, rules: TaskRules) -> str:
-        """Return the source of the commit on which new work begins: the target's, or with a forge the base's."""
+        """Return the address of the commit on which new work begins: the tip of the target branch, or the tip of
+        the base branch if a forge merges the work.
+        """
         ...
 
     async def hash_content(self, source: str) -> str:
-        """Fetch a source, and return the content hash of its files. Raise ``CommitMissing`` if there is none."""
+        """Fetch the commit that ``source`` names, and return the content hash of its files.
+
+        Raise ``CommitMissing`` if that commit does not exist.
+        """
         ...
 
     async def scan(self, source: str) -> Sequence[SecretFinding]:
-        """Return what the built-in policy finds in a source's files. Raise ``CommitMissing`` if there is none."""
+        """Return the secrets that the built-in scanner finds in the files of the commit ``source``.
+
+        Raise ``CommitMissing`` if that commit does not exist.
+        """
         ...
 
     async def run_trial(self, rules: TaskRules) -> None:

@@ -1,4 +1,4 @@
-"""The roles of a council: the default ones, and how a council with such roles is asked for."""
+"""Defines the default roles of a council, and builds the inputs that start an election for a set of roles."""
 
 from __future__ import annotations
 
@@ -13,15 +13,18 @@ from swoosh.state import CouncilRoleDescription, Identity
 
 
 @dataclass(frozen=True, slots=True)
-class Roles:
-    """The roles that must be filled, and those that may stay open. The first required role owns the brief."""
+class CouncilRoleSet:
+    """Holds the council roles that must be filled, and the roles that may stay vacant.
+
+    The first required role is responsible for the design brief.
+    """
 
     required: tuple[CouncilRoleDescription, ...]
     optional: tuple[CouncilRoleDescription, ...] = ()
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of all roles, the required ones first."""
+        """Return the names of all roles, with the required roles first."""
         return tuple(each.role for each in (*self.required, *self.optional))
 
     def build_election_inputs(self, identities: Mapping[str, Identity]) -> dict[str, Any]:
@@ -38,7 +41,7 @@ class Roles:
         return {"roles": roles, "electorate": nodes, "threshold": quorum.majority(len(nodes)), "formation": formation}
 
 
-DEFAULT_ROLES = Roles(
+DEFAULT_ROLES = CouncilRoleSet(
     (
         CouncilRoleDescription(
             "architect",

@@ -1,6 +1,7 @@
-"""Claims a seat in a council for one member, and claims one again whenever the member has lost it.
+"""Claims a seat in a council for one member, and claims a seat again whenever the member has lost its seat.
 
-``policy/seats.py`` decides which seat. The member's workers and reviewers do its work, and announce that it is present.
+``policy/seats.py`` decides which seat to claim. The member's workers and reviewers do its work, and announce that the
+member is present.
 """
 
 from __future__ import annotations
@@ -14,19 +15,19 @@ import msgspec
 from cluster.agents.councils.policy.seats import ClaimSeat, Seated, Standby, choose_seat
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import run_until_first_ends
-from swoosh.board_council import BoardCouncil, role_label
+from swoosh.board_council import BoardCouncil, build_role_label
 from swoosh.client import Accepted, Board, Refused, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.state import Council, CouncilRoleDescription
 
 RETRY_SECONDS, LOOK_SECONDS = 1.0, 30.0
 """How soon a claim is repeated, and how often the seats are read without news, since presence expires by time."""
-_IGNORED_PREFIXES = ("TASK", "CHECK_", "CYCLE_", "INGESTION_", "TARGET_", "MERGE_")
-"""The transitions that change no seat."""
+_IGNORED_TRANSITION_PREFIXES = ("TASK", "CHECK_", "CYCLE_", "INGESTION_", "TARGET_", "MERGE_")
+"""Lists the prefixes of the transitions that cannot change a council seat."""
 
 
 @dataclass(eq=False, slots=True)
-class Member:
+class LocalCouncilMember:
     """One member of a council. All its workers and reviewers sign with the same key.
 
     Attributes:
@@ -45,22 +46,29 @@ class Member:
 
     @property
     def labels(self) -> tuple[str, ...]:
-        """The labels that its role gives to its workers."""
-        return (role_label(self.role),) if self.role else ()
+        """Return the task labels that the member's council role gives to the member's workers."""
+        return (build_role_label(self.role),) if self.role else ()
 
-    def describe(self, role: str) -> CouncilRoleDescription:
+    def get_role_description(self, role: str) -> CouncilRoleDescription:
         """Return the description of a role, which is empty if the role file has none."""
         return self.descriptions.get(role, CouncilRoleDescription(role))
 
 
 class SeatKeeper:
-    """Keeps ``member`` up to date with the council. The client of ``board`` signs with the member's key.
+    """Claims and keeps a council seat for ``member``, and updates the member's role.
+
+    The client of ``board`` signs with the member's key.
 
     ``on_change`` is called whenever the member's role or ``is_settled`` has changed.
     """
 
     def __init__(
-        self, member: Member, board: Board, clock: Clock, say: Callable[[str], None], on_change: Callable[[], None]
+        self,
+        member: LocalCouncilMember,
+        board: Board,
+        clock: Clock,
+        say: Callable[[str], None],
+        on_change: Callable[[], None],
     ) -> None:
         self._member, self._board, self._clock, self._say, self._on_change = member, board, clock, say, on_change
         self._changed = asyncio.Event()
@@ -76,18 +84,18 @@ class SeatKeeper:
         Raises:
             Rejected: the cluster does not let this member watch the project.
         """
-        await run_until_first_ends(self._watch(), self._keep_seat())
+        await run_until_first_ends(self._watch_seat_changes(), self._keep_seat())
 
-    async def _watch(self) -> None:
+    async def _watch_seat_changes(self) -> None:
         async for event in self._board.client.watch(self._board.project, after=RESYNC_EVENT_ID):
-            if not event.transition.startswith(_IGNORED_PREFIXES):
+            if not event.transition.startswith(_IGNORED_TRANSITION_PREFIXES):
                 self._changed.set()
 
     async def _keep_seat(self) -> None:
         while True:
             self._changed.clear()
             try:
-                seconds = await self._advance()
+                seconds = await self._check_or_claim_seat()
             except Unavailable:  # the member's agents say that
                 seconds = RETRY_SECONDS
             try:
@@ -95,29 +103,34 @@ class SeatKeeper:
             except TimeoutError:
                 continue
 
-    async def _advance(self) -> float:
-        """Act on the council as it is now. Return after how many seconds to look again, unless there is news."""
+    async def _check_or_claim_seat(self) -> float:
+        """Read the council, and update the member's role or claim a seat.
+
+        Return how many seconds to wait before the next read, unless the council changes sooner.
+        """
         snapshot, member, principal = await self._board.snapshot(), self._member, self._board.client.principal
         council = snapshot.board.council
         if council is None:
-            self._update(None, "has no seat: the project has no council any more; start it again to work without one")
+            self._set_member_role(
+                None, "has no seat: the project has no council any more; start it again to work without one"
+            )
             return LOOK_SECONDS
         decision = choose_seat(council, principal, member.name, member.wanted_role)
         if not isinstance(decision, ClaimSeat):
             self._claim = None
         match decision:
             case Seated(role):
-                await self._read_descriptions(council)
-                self._update(role, "has its seat" if member.name == role else f"has the seat of {role}")
+                await self._refresh_role_descriptions(council)
+                self._set_member_role(role, "has its seat" if member.name == role else f"has the seat of {role}")
                 return LOOK_SECONDS
             case Standby(reason):
-                self._update(None, f"has no seat for now: {reason}")
+                self._set_member_role(None, f"has no seat for now: {reason}")
                 return LOOK_SECONDS
             case ClaimSeat():
                 pool = snapshot.pools.get(principal)
                 if pool is None or pool.until_ms <= council.now_ms:  # a member that cannot work takes no seat
                     if council.is_held:
-                        self._update(None, "has no seat for now: the project is on hold")
+                        self._set_member_role(None, "has no seat for now: the project is on hold")
                     return LOOK_SECONDS
                 return await self._claim_when_due(decision)
 
@@ -126,17 +139,19 @@ class SeatKeeper:
         if self._claim is None or self._claim[0] != claim:
             self._claim = claim, now
         if (left := self._claim[1] + claim.patience_seconds - now) > 0:
-            self._tell(f"takes the seat of an absent member in {claim.patience_seconds:g} s, unless that comes back")
+            self._report_status_if_new(
+                f"takes the seat of an absent member in {claim.patience_seconds:g} s, unless that comes back"
+            )
             return left
         outcome = await self._board.client.propose(
             claim.transition, project=self._board.project, inputs=claim.inputs, on_stale="resubmit"
         )
         if isinstance(outcome, Refused) and outcome.failing_guard != "role_open":  # else another agent was faster
-            self._update(None, f"has no seat for now: {outcome}")
+            self._set_member_role(None, f"has no seat for now: {outcome}")
             return LOOK_SECONDS
         return 0.0 if isinstance(outcome, Accepted) else RETRY_SECONDS
 
-    async def _read_descriptions(self, council: BoardCouncil) -> None:
+    async def _refresh_role_descriptions(self, council: BoardCouncil) -> None:
         """Read the descriptions of the roles, unless the seats are the same as at the last read."""
         if self._described and self._member.role and self._described.seats == council.seats:
             return
@@ -145,13 +160,13 @@ class SeatKeeper:
             self._member.descriptions = {each.role: each for each in (formation and formation.descriptions) or ()}
             self._described = council
 
-    def _update(self, role: str | None, message: str) -> None:
-        self._tell(message)
+    def _set_member_role(self, role: str | None, message: str) -> None:
+        self._report_status_if_new(message)
         if (self._member.role, self._member.is_settled) != (role, True):
             self._member.role, self._member.is_settled = role, True
             self._on_change()
 
-    def _tell(self, message: str) -> None:
+    def _report_status_if_new(self, message: str) -> None:
         if message != self._last_message:
             self._say(f"{self._member.name} {message}")
         self._last_message = message

@@ -10,14 +10,14 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from cluster.agents import process
-from cluster.agents.checks.output import running_output_file
+from cluster.agents.checks.output import get_running_output_path
 from cluster.agents.checks.running import choose_check_sandbox, list_rewritten_files
 from cluster.agents.checks.turns import CheckLock
 from cluster.agents.evidence.policy.diff import FileCombination
 from cluster.agents.evidence.policy.results import RunResult, make_run_result
-from cluster.agents.evidence.reporting import ReportCollector, detect_runners
+from cluster.agents.evidence.reporting import ReportCollector, detect_test_runners
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import MERGER_NAME, Git, author_variables, temporary_folder
+from cluster.agents.git.command import MERGER_NAME, Git, build_author_variables, temporary_folder
 from cluster.agents.git.dependencies import find_dependencies_commit
 from cluster.agents.git.merge import FileVersion, stage_files
 from cluster.agents.interfaces import SetupFailed, SetupInterrupted
@@ -56,11 +56,11 @@ class GitEvidenceChecker:
         """Return the id of a commit's tree."""
         return await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
 
-    async def combine(self, base: str, commit: str, files: FileCombination) -> str:
+    async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
         """Write a commit that mixes files of ``base`` and ``commit``, without putting it on a ref."""
         with temporary_folder(self._home.git_folder) as folder:
             git = self._git.with_variables(
-                GIT_INDEX_FILE=str(folder / "index"), **author_variables(MERGER_NAME, **_INDEX_SETTINGS)
+                GIT_INDEX_FILE=str(folder / "index"), **build_author_variables(MERGER_NAME, **_INDEX_SETTINGS)
             )
             changed = await diff_tree_entries(git, base, commit)
             versions = {path: FileVersion(*changed[path][0].split()) for path in files.restored if path in changed}
@@ -73,11 +73,11 @@ class GitEvidenceChecker:
     async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
         """Run the setup command and then ``command`` in a new workspace."""
         workspaces, lock = self._choose_workspaces(), CheckLock(self._home, self._clock, self._seconds)
-        async with lock.exclusive() if alone else lock.shared():
+        async with lock.hold_exclusive() if alone else lock.shared():
             began = self._clock.monotonic()
             await workspaces.remove_stray_files()
             try:
-                workspace = await workspaces.open_clean("evidence", commit, rules)
+                workspace = await workspaces.create_clean_workspace("evidence", commit, rules)
             except SetupInterrupted:
                 raise
             except SetupFailed as error:
@@ -91,14 +91,16 @@ class GitEvidenceChecker:
 
     async def _run_in_workspace(self, workspace: GitWorkspace, script: str, *, with_report: bool) -> RunResult:
         listing = ("ls-tree", "-r", "-z", "--name-only", workspace.base)
-        runners = detect_runners(await self._git.read_entries(*listing), script) if with_report else set()
+        runners = detect_test_runners(await self._git.read_entries(*listing), script) if with_report else set()
         reporting = ReportCollector(runners, workspace.folder, Path(mkdtemp(prefix="reports-", dir=workspace.scratch)))
         command = workspace.command(("sh", "-c", script))
         command = replace(command, environment=reporting.prepare_environment(command.environment))
-        output = process.OutputFile(running_output_file(self._home, workspace.folder.name))
+        output = process.OutputFile(get_running_output_path(self._home, workspace.folder.name))
         try:
             ended = await process.run_command(command, output=output, seconds=self._seconds, clock=self._clock)
-            output_text = reporting.make_paths_relative(text.strip_terminal_effects(output.raw_tail(process.END_BYTES)))
+            output_text = reporting.make_paths_relative(
+                text.strip_terminal_effects(output.read_raw_tail(process.END_BYTES))
+            )
             report = reporting.collect(output_text, is_whole=output.path.stat().st_size <= process.END_BYTES)
         finally:
             output.path.unlink(missing_ok=True)

@@ -1,8 +1,10 @@
-"""Decides which test runs a submission gets, and in which order. The ``EvidenceChecker`` makes each run.
+"""Decides which test runs a submission gets before its review, and in which order.
 
-As in the merge queue, work is blamed for a failed check only if it has failed, then its base has passed, and then it
-has failed again while no other check ran. So a flaky test, an outage or a port that two checks share never counts as a
-failed attempt.
+The ``EvidenceChecker`` makes each run.
+
+As in the merge queue, a submission is blamed for a failed check only after three runs: the submission fails, its base
+commit passes, and the submission fails again while no other check runs. So a flaky test, an outage or a port that two
+checks share never counts as a failed attempt.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ import asyncio
 from dataclasses import dataclass, replace
 
 from cluster.agents.evidence.interfaces import EvidenceChecker
-from cluster.agents.evidence.policy.conclusions import NOT_RUN, SLOW_SECONDS, EvidenceMode, RunResults
+from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT, SLOW_CHECK_SECONDS, EvidenceMode, RunResults
 from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination
 from cluster.agents.evidence.policy.reports import find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
@@ -21,13 +23,16 @@ from cluster.agents.policy.ecosystems.settings import InseparableSettings
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
 _CACHED_TREES_MAX = 64
-_CacheKey = tuple[str, str]
-"""The id of a tree, and the hash of the commands that ran on it."""
+_CheckResultCacheKey = tuple[str, str]
+"""Identifies a cached check result by the id of a git tree and the hash of the commands that ran on that tree."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExaminedWork:
-    """The work to examine: the ``commit`` that an attempt has made on ``base``. They are equal if nothing changed."""
+    """Describes the work that is tested before its review: the ``commit`` that an attempt has made on ``base``.
+
+    The two commits are equal if the attempt changed nothing.
+    """
 
     base: str
     commit: str
@@ -38,25 +43,32 @@ class ExaminedWork:
 
 @dataclass(frozen=True, slots=True)
 class ExaminationFailure:
-    """The work itself makes the check or the acceptance command fail. ``reason`` includes the output."""
+    """Reports that the submitted work itself makes the check or the acceptance command fail.
+
+    ``reason`` includes the command's output.
+    """
 
     reason: str
 
 
-class Examiner:
-    """Runs the tests on submissions before their review. One process's workers share it, and its cache of results."""
+class SubmissionExaminer:
+    """Runs the tests on submissions before their review.
+
+    All workers of one process share one instance, and so share its cache of results.
+    """
 
     def __init__(self, checker: EvidenceChecker, mode: EvidenceMode) -> None:
         self._checker, self._mode = checker, mode
-        self._cache: dict[_CacheKey, RunResult] = {}
-        self._running: dict[_CacheKey, asyncio.Event] = {}
+        self._cache: dict[_CheckResultCacheKey, RunResult] = {}
+        self._running: dict[_CheckResultCacheKey, asyncio.Event] = {}
         self._without_report: set[str] = set()
         """The base commits whose check fails if its test runner is asked for a report."""
 
     async def find_conflicts(self, work: ExaminedWork) -> tuple[str, ...]:
-        """Return the files in which the work conflicts with the target.
+        """Return the files in which the work conflicts with the target branch.
 
-        If that cannot be determined now, return none, and leave it to the merge queue.
+        If that cannot be determined now, return an empty tuple, and leave the detection of conflicts to the merge
+        queue.
         """
         if self._mode is EvidenceMode.OFF or work.commit == work.base:
             return ()
@@ -70,25 +82,29 @@ class Examiner:
         return self._mode is not EvidenceMode.OFF and bool(work.rules.check) and work.commit != work.base
 
     async def examine(self, work: ExaminedWork) -> RunResults | ExaminationFailure:
-        """Run the check, the acceptance command, and the check on combinations of old and new files."""
+        """Run the project's check and the task's acceptance command on the work, and run the check on combinations of
+        old and new files.
+
+        Return the results of the runs, or an ``ExaminationFailure`` if the work is to blame for a failure.
+        """
         results = dict[RunKind, RunResult]()
-        base = submitted = NOT_RUN
+        base = submitted = NOT_RUN_RESULT
         if self.will_run_check(work):
             base, submitted = results[RunKind.BASE], results[RunKind.SUBMISSION] = await self._check_base_and_work(work)
             if submitted.failed and base.passed:
-                return _make_failure("the work fails the check, which passes without it", submitted)
+                return _build_examination_failure("the work fails the check, which passes without it", submitted)
         if command := work.acceptance:
             after = results[RunKind.ACCEPTANCE_AFTER] = await self._run_acceptance(
                 work, work.commit, command, alone=True
             )
             if after.failed:
-                return _make_failure("the work fails the task's acceptance command", after)
-            before = after.without_cost() if work.commit == work.base else NOT_RUN
-            if after.passed and before is NOT_RUN:
+                return _build_examination_failure("the work fails the task's acceptance command", after)
+            before = after.without_cost() if work.commit == work.base else NOT_RUN_RESULT
+            if after.passed and before is NOT_RUN_RESULT:
                 before = await self._run_acceptance(work, work.base, command, alone=False)
             results[RunKind.ACCEPTANCE_BEFORE] = before
         if submitted.passed:
-            results |= await self._run_combinations(work, base, submitted)
+            results |= await self._run_file_combinations(work, base, submitted)
         return results
 
     async def _check_base_and_work(self, work: ExaminedWork) -> tuple[RunResult, RunResult]:
@@ -96,7 +112,7 @@ class Examiner:
         base, submitted = await self._get_base_result(work), await self._run(work, work.commit)
         may_be_outdated = not base.passed and not base.starts  # it may have failed in an outage that is over
         if (may_be_outdated and (submitted.passed or submitted.failed)) or (submitted.failed and base.passed):
-            base = (await self._run_base(work)).add_cost_of(base)
+            base = (await self._run_check_on_base(work)).add_cost_of(base)
         if submitted.failed:
             submitted = (await self._run(work, work.commit, alone=base.passed)).as_retry_of(submitted)
         if submitted.passed and work.base not in self._without_report:
@@ -105,18 +121,21 @@ class Examiner:
             )  # after a merge, these are often the files of the next base
         return base, submitted
 
-    async def _run_combinations(
+    async def _run_file_combinations(
         self, work: ExaminedWork, base: RunResult, submitted: RunResult
     ) -> dict[RunKind, RunResult]:
         diff, results = work.diff, dict[RunKind, RunResult]()
         # otherwise work could avoid these runs by slowing the check down
         seconds = base.seconds if base.passed else submitted.seconds
-        for kind, files in ((RunKind.OLD_TESTS, diff.old_tests), (RunKind.NEW_TESTS, diff.new_tests)):
+        for kind, files in (
+            (RunKind.OLD_TESTS, diff.old_tests_with_new_code),
+            (RunKind.NEW_TESTS, diff.new_tests_with_old_code),
+        ):
             if diff.has_inline_tests:
-                results[kind] = NOT_RUN
+                results[kind] = NOT_RUN_RESULT
             elif files is None:
                 results[kind] = RunResult(RunOutcome.NOT_NEEDED)
-            elif seconds > SLOW_SECONDS and self._mode is not EvidenceMode.FULL:
+            elif seconds > SLOW_CHECK_SECONDS and self._mode is not EvidenceMode.FULL:
                 results[kind] = RunResult(RunOutcome.TOO_SLOW)
             elif kind is RunKind.OLD_TESTS:
                 results[kind] = await self._run_and_confirm_failure(work, files)
@@ -128,13 +147,13 @@ class Examiner:
                     work, diff.combine_with_old_settings()
                 )
             except InseparableSettings:
-                results[RunKind.OLD_SETTINGS] = NOT_RUN
+                results[RunKind.OLD_SETTINGS] = NOT_RUN_RESULT
         return results
 
     async def _run_new_tests(self, work: ExaminedWork, files: FileCombination, base: RunResult) -> RunResult:
-        """Run the new tests on the old code, where they are expected to fail.
+        """Run the submission's new tests on the old code, where they are expected to fail.
 
-        A failed run is repeated only if its report names no failures but those of old tests.
+        Repeat a failed run only if all the tests that its report names as failed had passed on the base commit.
         """
         first = await self._run(work, files)
         if not (first.failed and first.tests.failed) or find_missing_tests(first.tests.failed, base.tests.passed):
@@ -151,22 +170,22 @@ class Examiner:
     # --- bases --------------------------------------------------------------------------------------------------------
 
     async def _get_base_result(self, work: ExaminedWork) -> RunResult:
-        """Return the check's result for the base, from the cache if possible.
+        """Return the result of the check on the work's base commit, from the cache if possible.
 
-        If several workers need it at the same time, one runs the check and the others wait.
+        If several workers need the same result at the same time, one worker runs the check and the others wait.
         """
-        key = await self._cache_key(work, work.base)
+        key = await self._build_cache_key(work, work.base)
         while key in self._running:
             await self._running[key].wait()
         if key in self._cache:
             return self._cache[key].without_cost()
         self._running[key] = asyncio.Event()
         try:
-            return await self._run_base(work)
+            return await self._run_check_on_base(work)
         finally:
             self._running.pop(key).set()
 
-    async def _run_base(self, work: ExaminedWork) -> RunResult:
+    async def _run_check_on_base(self, work: ExaminedWork) -> RunResult:
         result = await self._run_and_confirm_failure(work, work.base)
         if result.failed and result.starts and work.base not in self._without_report:
             plain = await self._run(work, work.base, work.rules.check)
@@ -178,11 +197,11 @@ class Examiner:
 
     async def _cache_result(self, work: ExaminedWork, commit: str, result: RunResult) -> None:
         if result.outcome is not RunOutcome.UNKNOWN:
-            self._cache[await self._cache_key(work, commit)] = result
+            self._cache[await self._build_cache_key(work, commit)] = result
         if len(self._cache) > _CACHED_TREES_MAX:
             del self._cache[next(iter(self._cache))]
 
-    async def _cache_key(self, work: ExaminedWork, commit: str) -> _CacheKey:
+    async def _build_cache_key(self, work: ExaminedWork, commit: str) -> _CheckResultCacheKey:
         return await self._checker.tree(commit), work.rules.check_hash
 
     # --- single runs --------------------------------------------------------------------------------------------------
@@ -202,12 +221,14 @@ class Examiner:
         checker, rules = self._checker, work.rules
         with_report = command is None and work.base not in self._without_report
         try:
-            commit = files if isinstance(files, str) else await checker.combine(work.base, work.commit, files)
+            commit = (
+                files if isinstance(files, str) else await checker.write_combined_commit(work.base, work.commit, files)
+            )
             return await checker.run(commit, rules, command or rules.check, alone=alone, with_report=with_report)
         except (RepositoryError, OSError) as error:
             return RunResult(RunOutcome.UNKNOWN, output=text.sanitize_head(str(error)))
 
 
-def _make_failure(what: str, result: RunResult) -> ExaminationFailure:
+def _build_examination_failure(what: str, result: RunResult) -> ExaminationFailure:
     names = text.format_path_list((*result.tests.failed, *result.tests.broken), 3)
     return ExaminationFailure(text.sanitize_text(f"{what}{f' ({names})' if names else ''}. {result.output}"))

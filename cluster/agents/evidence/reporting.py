@@ -19,20 +19,20 @@ from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
 from cluster.agents.policy.ecosystems.files import detect_ecosystems
 from cluster.agents.policy.ecosystems.model import KnownTestRunner
 
-BYTES_MAX = 16 << 20
-"""The limit for all reports of one run together. It is enough for about 100,000 tests of pytest."""
+REPORT_BYTES_MAX = 16 << 20
+"""Limits the total size of all test reports of one run. It is enough for about 100,000 tests of pytest."""
 _NODE_HOOK = "node_reports.cjs"
-_Reader = Callable[[str], RunnerReport | NoReport]
-_FILE_READERS: Mapping[str, _Reader] = {".xml": reports.read_junit, ".json": reports.read_jest}
-_OUTPUT_READERS: Mapping[KnownTestRunner, _Reader] = {
-    KnownTestRunner.NODE: reports.read_node,
-    KnownTestRunner.CARGO: reports.read_cargo,
-    KnownTestRunner.GO: reports.read_go,
-    KnownTestRunner.CTEST: reports.read_ctest,
+_ReportParser = Callable[[str], RunnerReport | NoReport]
+_FILE_READERS: Mapping[str, _ReportParser] = {".xml": reports.parse_junit_report, ".json": reports.parse_jest_report}
+_OUTPUT_READERS: Mapping[KnownTestRunner, _ReportParser] = {
+    KnownTestRunner.NODE: reports.parse_node_test_output,
+    KnownTestRunner.CARGO: reports.parse_cargo_test_output,
+    KnownTestRunner.GO: reports.parse_go_test_output,
+    KnownTestRunner.CTEST: reports.parse_ctest_output,
 }
 
 
-def detect_runners(paths: Collection[str], command: str) -> set[KnownTestRunner]:
+def detect_test_runners(paths: Collection[str], command: str) -> set[KnownTestRunner]:
     """Return the test runners that a command may start in a repository with these files."""
     named = {each for each in KnownTestRunner if each in command.replace("/", " ").split()}
     return named | {runner for each in detect_ecosystems(paths) for runner in each.language.runners}
@@ -84,14 +84,15 @@ class ReportCollector:
         return text.replace(f"{self._top}/", "")
 
     def _read_report_files(self) -> list[RunnerReport | NoReport]:
-        """Read the report files that the runners have written.
+        """Read the report files that the test runners have written.
 
-        Accept only regular files, since the check could put a pipe there, or a link to a file that its sandbox hides.
+        Accept only regular files, because the check could replace a report with a pipe, or with a link to a file that
+        the check's sandbox hides.
         """
         paths = sorted(path for path in self._folder.iterdir() if path.suffix in _FILE_READERS)
         statuses = [os.lstat(path) for path in paths]
         are_files = not self._folder.is_symlink() and all(stat.S_ISREG(each.st_mode) for each in statuses)
-        if not are_files or sum(each.st_size for each in statuses) > BYTES_MAX:
+        if not are_files or sum(each.st_size for each in statuses) > REPORT_BYTES_MAX:
             return [NoReport.UNREADABLE]
         return [
             _FILE_READERS[path.suffix](self.make_paths_relative(path.read_text("utf-8", "replace"))) for path in paths

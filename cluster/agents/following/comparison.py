@@ -1,4 +1,7 @@
-"""Reads from git how the target relates to the user's branch. It changes no ref, and policy/decision.py decides."""
+"""Reads from git how the target branch relates to the user's branch.
+
+It changes no ref, and policy/decision.py decides what to do.
+"""
 
 from __future__ import annotations
 
@@ -17,22 +20,23 @@ from cluster.agents.following.policy.work import (
     BranchHistories,
     TargetChange,
     WorkDoubt,
-    list_open_work,
     list_taken_records,
+    list_untaken_changes,
 )
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.policy.changelogs.merge import is_changelog
 from cluster.agents.policy.commits.model import HistoryCommit
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
-from cluster.agents.target_branch.keeper import is_behind_reset
+from cluster.agents.target_branch.keeper import is_recorded_reset_pending
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import Following, MergeQueue, TaskState
 
 
 class ReplayResult(NamedTuple):
-    """The result of applying changes to the user's newest commit, one after the other.
+    """Holds the result of applying the target branch's changes to the user's newest commit, one after the other.
 
-    ``applied`` pairs each applied change with the tree after it. The ``needless`` changes had no effect.
+    ``applied`` pairs each applied change with the resulting tree. The ``needless`` changes had no effect, and those in
+    ``conflicts`` could not be applied.
     """
 
     result: TrialMerge
@@ -42,7 +46,9 @@ class ReplayResult(NamedTuple):
 
 
 class BranchComparer:
-    """Compares the target with the user's branch, at the commits in ``target`` and for one snapshot of the board."""
+    """Compares the target branch with the user's branch, at the commits given in ``target`` and for one snapshot of
+    the board.
+    """
 
     def __init__(
         self, repository: MergeRepository, board: BoardSnapshot, queue: MergeQueue, target: TargetBranchState
@@ -52,26 +58,30 @@ class BranchComparer:
         self._recorded = queue.commit if queue.branch == target.branch else target.tip
 
     async def compare(self) -> BranchComparison:
-        """Find out which work the user has taken, and which commits they have removed."""
+        """Compare the two branches to find out which merged work the user has taken into their branch, and which
+        commits they have removed from it.
+        """
         target, tasks = self._target, self._tasks
         is_pruned = self._recorded != target.tip and not await self._repository.fetch_if_missing(self._recorded)
         histories = await self._read_histories(target.tip if is_pruned else self._recorded)
-        work = list_open_work(histories, tasks, target.rules.base)
+        work = list_untaken_changes(histories, tasks, target.rules.base)
         if is_pruned:
             work = self._restore_recorded_ids(work)
         # work that was taken stays on the former base branch
         if self._following.branch not in ("", target.rules.base):
             work = [each for each in work if not each.formerly_taken_in]
         edits = await self._repository.read_edits(list_changes_to_read(histories, work))
-        matches = await self._run_search(TakenWorkSearch(histories, work, edits, tasks, target.base_tip))
+        matches = await self._run_taken_work_search(TakenWorkSearch(histories, work, edits, tasks, target.base_tip))
         for each in work:  # the user may have undone a squash, and merged instead
             if each.id in histories.others and await self._repository.contains(target.base_tip, each.id):
                 matches.taken[each.id] = each.id
         comparison = build_comparison(histories, work, matches, edits, tasks, self._following)
         return replace(comparison, is_outdated=await self._is_target_rewritten()) if is_pruned else comparison
 
-    async def replay(self, work: Sequence[TargetChange]) -> ReplayResult:
-        """Apply these changes to the user's newest commit, and skip those that conflict."""
+    async def replay_on_user_branch(self, work: Sequence[TargetChange]) -> ReplayResult:
+        """Apply the changes in ``work`` to the newest commit of the user's branch, and skip the changes that
+        conflict.
+        """
         base, rules = self._target.base_tip, self._target.rules
         replay = ReplayResult(TrialMerge(base, await self._repository.tree(base)), [], [], [])
         for each in work:
@@ -88,7 +98,7 @@ class BranchComparer:
     async def _read_histories(self, recorded: str) -> BranchHistories:
         repository, tip, base = self._repository, self._target.tip, self._target.base_tip
         moved: list[HistoryCommit] = []
-        if tip != recorded and await is_behind_reset(repository, self._queue, tip):
+        if tip != recorded and await is_recorded_reset_pending(repository, self._queue, tip):
             tip = recorded
         elif tip != recorded and not await repository.contains(tip, recorded):
             moved, tip = await self._list_commits_only_in(tip, recorded), recorded
@@ -109,12 +119,13 @@ class BranchComparer:
     async def _find_dropped_commits(self) -> set[str]:
         """Return the commits that the user's branch once had and no longer has.
 
-        The log has the branch's commit from when a merger last read it, and the reflog has the commits in between.
+        They are found from the branch's tip that a merger last recorded in the cluster's log, and from git's reflog for
+        the time since then.
         """
         repository, target, followed = self._repository, self._target, self._following.commit
         dropped = set[str]()
         if target.branch == DEFAULT_TARGET_BRANCH:  # people commit directly to a target that they have named themselves
-            dropped = await repository.former_commits(target.rules.base) - set(self._queue.foreign)
+            dropped = await repository.find_former_commits(target.rules.base) - set(self._queue.foreign)
         if followed not in ("", target.base_tip) and await repository.fetch_if_missing(followed):
             dropped |= {each.id for each in await self._list_commits_only_in(followed, target.base_tip)}
         return dropped
@@ -122,7 +133,7 @@ class BranchComparer:
     async def _list_commits_only_in(self, tip: str, other: str) -> list[HistoryCommit]:
         return [] if tip == other else await self._repository.history(tip, without=[other], first_parent=False)
 
-    async def _run_search(self, search: TakenWorkSearch) -> TakenWorkMatches:
+    async def _run_taken_work_search(self, search: TakenWorkSearch) -> TakenWorkMatches:
         probes = search.run()
         try:
             probe = next(probes)
@@ -142,7 +153,9 @@ class BranchComparer:
     # --- after a tool such as `git filter-repo` has rewritten all refs, and deleted the old commits -------------------
 
     def _restore_recorded_ids(self, work: Sequence[TargetChange]) -> list[TargetChange]:
-        """Return the work on the target, with the ids that the log has for its merges in place of the rewritten ids."""
+        """Return ``work`` with the merge ids that the cluster's log has recorded, in place of the new ids that a
+        rewrite of the git history has given to those merges.
+        """
         last = {each.task: each.id for each in work}
         taken = {record.merge for _, record in list_taken_records(self._tasks)}
         restored = []
@@ -154,7 +167,11 @@ class BranchComparer:
         return [each for each in restored if each.id not in taken]
 
     async def _is_target_rewritten(self) -> bool:
-        """Return whether the target's history was rewritten. A clone that is merely outdated lacks the latest merge."""
+        """Return whether the target branch's history was rewritten, as by `git filter-repo`.
+
+        A rewritten branch has the latest task's merge under a new commit id, whereas a clone that is merely outdated
+        lacks that merge altogether.
+        """
         merged = {name: task for name, task in self._tasks.items() if task.state == TaskState.MERGED and not task.taken}
         if not merged:
             return bool(self._following.commit) and not await self._repository.fetch_if_missing(self._following.commit)

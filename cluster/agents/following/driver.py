@@ -1,7 +1,7 @@
 """Carries out the decisions of policy/decision.py, so that agents start from the current state of the user's branch.
 
-The user's commit is recorded before the target gets it. So the log always shows which commits of the target are the
-user's, whatever they do to their branch and its reflog afterwards.
+The user's newest commit is recorded in the cluster's log before the target branch gets that commit. So the log always
+shows which commits of the target branch are the user's, whatever the user later does to their branch and its reflog.
 """
 
 from __future__ import annotations
@@ -22,24 +22,29 @@ from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
-from cluster.agents.target_branch.keeper import CommitsRejected, TargetKeeper, rebuilt_branch
+from cluster.agents.target_branch.keeper import CommitsRejected, TargetKeeper, format_rebuilt_branch_name
 from swoosh.client.tasks import WorkLocation
 from swoosh.state import MergeWarning
 
 NOT_FOLLOWED_WARNINGS = (MergerProblem.COMMITS_LEFT_OUT, MergerProblem.BASE_REWRITTEN, MergerProblem.WORK_IN_DOUBT)
-"""The warnings that say why the target does not follow the user's branch. At most one of them is active."""
+"""Lists the warnings that say why the target branch does not follow the user's branch.
+
+At most one of them is active at a time.
+"""
 FOLLOWING_WARNINGS = (*NOT_FOLLOWED_WARNINGS, MergerProblem.BASE_MISSING)
-"""These warnings apply only while the target follows the user's branch."""
+"""Lists the warnings that apply only in a project whose target branch follows the user's branch."""
 
 
 class _BranchState(NamedTuple):
-    """The inputs of a comparison: both branches, the target's recorded commit, and the version of ``Following``."""
+    """Holds everything on which a comparison of the target branch with the user's branch depends: both branches,
+    the target's recorded commit, and the version of the ``Following`` record.
+    """
 
     target: TargetBranchState
     recorded: str
     version: int
 
-    def differs_only_in_tip(self, other: _BranchState) -> bool:
+    def differs_only_in_target_tip(self, other: _BranchState) -> bool:
         return (self.target._replace(tip=other.target.tip), self.version) == (other.target, other.version)
 
 
@@ -51,7 +56,10 @@ class _CannotFollow(Exception):
 
 
 class FollowingDriver:
-    """Makes the target follow the user's branch, for one merger. Its state is only a cache."""
+    """Makes the target branch follow the user's branch, for one merger.
+
+    It keeps only cached results, so a restart loses nothing.
+    """
 
     def __init__(
         self,
@@ -68,28 +76,33 @@ class FollowingDriver:
         self._compared: tuple[_BranchState, BranchComparison] | None = None
 
     async def follow(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
-        """Take the next step to make the target follow the user's branch. The target must be at its recorded commit."""
-        await self._warn_if_missing(target)
+        """Take the next step to make the target branch follow the user's branch.
+
+        The target branch must be at the commit that the log has recorded for it.
+        """
+        await self._warn_if_base_branch_missing(target)
         if not target.base_tip or target.rules.base == target.branch or await self._is_up_to_date(snapshot, target):
-            self._replace_warning(target, None)
+            self._set_not_followed_warning(target, None)
             return PassOutcome.NOTHING
         if self._should_skip_retry(snapshot, target):
             return PassOutcome.NOTHING
-        return await self._try_step(snapshot, target)
+        return await self._try_following_step(snapshot, target)
 
-    async def follow_rewrite(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
-        """Rebuild a target that has lost its recorded commit, if restoring that would bring removed history back."""
+    async def rebuild_after_history_rewrite(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
+        """Rebuild a target branch that has lost its recorded commit, if restoring that commit would bring back
+        history that the user has removed.
+        """
         if not target.base_tip or not (await self._compare(snapshot, target)).is_outdated:
             return PassOutcome.NOTHING
-        if not (self._stuck and self._stuck[0] == _branch_state(snapshot, target)):
-            progress = await self._try_step(snapshot, target)
+        if not (self._stuck and self._stuck[0] == _build_branch_state(snapshot, target)):
+            progress = await self._try_following_step(snapshot, target)
             if progress is not PassOutcome.NOTHING:
                 return progress
         assert self._stuck, "an outdated target is rebuilt, unless something is in the way"
         self._notes.add_delay(self._stuck[1], quietly=True)
         return PassOutcome.BLOCKED
 
-    async def _warn_if_missing(self, target: TargetBranchState) -> None:
+    async def _warn_if_base_branch_missing(self, target: TargetBranchState) -> None:
         if target.base_tip or not (base := target.rules.base):
             self._warnings.clear(MergerProblem.BASE_MISSING)
             return
@@ -101,9 +114,11 @@ class FollowingDriver:
         self._warnings.warn(MergeWarning(MergerProblem.BASE_MISSING, message), about=(base, default_branch))
 
     async def _is_up_to_date(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
-        """Return whether the target was up to date at the last comparison, and has only gained commits since."""
-        last, now = self._up_to_date, _branch_state(snapshot, target)
-        if last is None or not last.differs_only_in_tip(now):
+        """Return whether the target branch was up to date with the user's branch at the last comparison, and has
+        only gained commits since.
+        """
+        last, now = self._up_to_date, _build_branch_state(snapshot, target)
+        if last is None or not last.differs_only_in_target_tip(now):
             return False
         if last != now and not await self._repository.contains(target.tip, last.target.tip):
             return False
@@ -111,16 +126,17 @@ class FollowingDriver:
         return True
 
     def _should_skip_retry(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
-        """Return whether to skip a step that has failed before.
+        """Return whether to skip another try at following the user's branch, because the last try failed.
 
-        The step is retried after the target has moved, but not while submissions are waiting for a check.
+        A new try is made once the user's branch or the rules have changed. If only the target branch has moved, a new
+        try is made only while no submissions are waiting for a check.
         """
-        now = _branch_state(snapshot, target)
-        if self._stuck is None or not self._stuck[0].differs_only_in_tip(now):
+        now = _build_branch_state(snapshot, target)
+        if self._stuck is None or not self._stuck[0].differs_only_in_target_tip(now):
             return False
         return bool(snapshot.waiting) or self._stuck[0] == now
 
-    def _replace_warning(self, target: TargetBranchState, warning: MergeWarning | None) -> None:
+    def _set_not_followed_warning(self, target: TargetBranchState, warning: MergeWarning | None) -> None:
         for code in NOT_FOLLOWED_WARNINGS:
             if warning and warning.code == code:
                 about = warning.text if code is MergerProblem.WORK_IN_DOUBT else None
@@ -132,22 +148,25 @@ class FollowingDriver:
         return BranchComparer(self._repository, snapshot.board, snapshot.queue, target)
 
     async def _compare(self, snapshot: QueueSnapshot, target: TargetBranchState) -> BranchComparison:
-        if self._compared is None or self._compared[0] != _branch_state(snapshot, target):
-            self._compared = _branch_state(snapshot, target), await self._make_comparer(snapshot, target).compare()
+        if self._compared is None or self._compared[0] != _build_branch_state(snapshot, target):
+            self._compared = (
+                _build_branch_state(snapshot, target),
+                await self._make_comparer(snapshot, target).compare(),
+            )
         return self._compared[1]
 
     # --- the steps ----------------------------------------------------------------------------------------------------
 
-    async def _try_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
+    async def _try_following_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
         self._stuck = self._up_to_date = None
         try:
-            return await self._take_step(snapshot, target)
+            return await self._take_following_step(snapshot, target)
         except _CannotFollow as error:
-            self._stuck = _branch_state(snapshot, target), error.warning
-            self._replace_warning(target, error.warning)
+            self._stuck = _build_branch_state(snapshot, target), error.warning
+            self._set_not_followed_warning(target, error.warning)
             return PassOutcome.NOTHING
 
-    async def _take_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
+    async def _take_following_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
         comparison = await self._compare(snapshot, target)
         if await self._log.record_work_locations(snapshot, taken=comparison.located):
             return PassOutcome.CHANGED
@@ -161,16 +180,16 @@ class FollowingDriver:
             return PassOutcome.CHANGED
         match step:
             case decision.KeepTarget():
-                self._up_to_date = _branch_state(snapshot, target)
-                self._replace_warning(target, None)
+                self._up_to_date = _build_branch_state(snapshot, target)
+                self._set_not_followed_warning(target, None)
                 return PassOutcome.NOTHING
             case decision.AskAboutWork(work):
-                raise _CannotFollow(texts.work_in_doubt_warning(target, work, is_outdated=comparison.is_outdated))
+                raise _CannotFollow(texts.build_work_in_doubt_warning(target, work, is_outdated=comparison.is_outdated))
             case decision.AwaitRebuildRequest():
-                raise _CannotFollow(texts.rebuild_request_warning(target))
+                raise _CannotFollow(texts.build_rebuild_request_warning(target))
             case _:
                 pass
-        if not await self._keeper.can_move(target):
+        if not await self._keeper.can_move_target(target):
             return PassOutcome.BLOCKED
         match step:
             case decision.FastForward():
@@ -180,28 +199,32 @@ class FollowingDriver:
             case decision.MergeBaseBranch():
                 merged = await self._repository.merge(target.tip, target.base_tip, target.rules)
                 if isinstance(merged, MergeConflict):
-                    raise _CannotFollow(texts.conflicting_commits_warning(target, merged.files))
+                    raise _CannotFollow(texts.build_conflicting_commits_warning(target, merged.files))
                 await self._merge_base_branch(snapshot, target, merged)
-            case decision.MergeCopies(work):
-                await self._merge_base_branch(snapshot, target, (await self._replay(snapshot, target, work)).result)
+            case decision.MergeBranchWithCopies(work):
+                await self._merge_base_branch(
+                    snapshot, target, (await self._replay_without_conflicts(snapshot, target, work)).result
+                )
             case decision.RebuildTarget(work):
-                await self._rebuild(snapshot, target, comparison, await self._replay(snapshot, target, work))
+                await self._rebuild_target(
+                    snapshot, target, comparison, await self._replay_without_conflicts(snapshot, target, work)
+                )
         return PassOutcome.CHANGED
 
-    async def _replay(
+    async def _replay_without_conflicts(
         self, snapshot: QueueSnapshot, target: TargetBranchState, work: Sequence[TargetChange]
     ) -> ReplayResult:
-        replay = await self._make_comparer(snapshot, target).replay(work)
+        replay = await self._make_comparer(snapshot, target).replay_on_user_branch(work)
         if replay.conflicts:
             is_outdated = (await self._compare(snapshot, target)).is_outdated
-            raise _CannotFollow(texts.work_in_doubt_warning(target, replay.conflicts, is_outdated=is_outdated))
+            raise _CannotFollow(texts.build_work_in_doubt_warning(target, replay.conflicts, is_outdated=is_outdated))
         return replay
 
     async def _ensure_checked(self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge) -> bool:
         try:
             return await self._keeper.ensure_checked(snapshot, target, merged)
         except CommitsRejected as error:
-            raise _CannotFollow(texts.failing_commits_warning(target, str(error))) from None
+            raise _CannotFollow(texts.build_failing_commits_warning(target, str(error))) from None
 
     async def _merge_base_branch(self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge) -> None:
         if await self._ensure_checked(snapshot, target, merged):
@@ -211,10 +234,13 @@ class FollowingDriver:
 
     # --- rebuilding ---------------------------------------------------------------------------------------------------
 
-    async def _rebuild(
+    async def _rebuild_target(
         self, snapshot: QueueSnapshot, target: TargetBranchState, comparison: BranchComparison, replay: ReplayResult
     ) -> None:
-        """Build, check and record the new target. ``TargetKeeper`` then moves the branch, even after a crash."""
+        """Build the commits of the new target branch, check them, and record the rebuild in the log.
+
+        ``TargetKeeper`` then moves the branch, even after a crash.
+        """
         repository, rebased = self._repository, [each for each, _ in replay.applied]
         settled = (*comparison.settled, *replay.needless)
         taken = [
@@ -226,7 +252,7 @@ class FollowingDriver:
             if not await self._keeper.ensure_checked(snapshot, target, replay.result, for_receipts=bool(rebased)):
                 return
         except CommitsRejected as error:
-            raise _CannotFollow(texts.failing_rebuild_warning(target, rebased, str(error))) from None
+            raise _CannotFollow(texts.build_failing_rebuild_warning(target, rebased, str(error))) from None
         new = RebuiltTarget(target.base_tip)
         if rebased:
             check = snapshot.check_results(replay.result.tree).list_tree_checks(replay.result.tree)[-1]
@@ -235,14 +261,14 @@ class FollowingDriver:
             return
         await repository.pin_target(new.tip)
         if repository.is_remote:  # push the commit, so that any merger can finish the move
-            await repository.move(rebuilt_branch(new.tip), new.tip, "")
+            await repository.move(format_rebuilt_branch_name(new.tip), new.tip, "")
         match await self._log.record_rebuild(snapshot, target, new.tip, comparison.removed, new.foreign):
             case RecordOutcome.YES:
                 await self._report_rebuild(snapshot, target, comparison, rebased)
             case RecordOutcome.OVERTAKEN if repository.is_remote:
-                await repository.move(rebuilt_branch(new.tip), "", new.tip)
+                await repository.move(format_rebuilt_branch_name(new.tip), "", new.tip)
             case RecordOutcome.UNSUPPORTED if rebased or comparison.located or comparison.settled:
-                raise _CannotFollow(texts.upgrade_needed_warning(target))
+                raise _CannotFollow(texts.build_upgrade_needed_warning(target))
             case RecordOutcome.UNSUPPORTED:
                 await self._keeper.move(snapshot, target, new.tip)
             case RecordOutcome.OVERTAKEN:
@@ -255,9 +281,10 @@ class FollowingDriver:
         comparison: BranchComparison,
         rebased: Sequence[TargetChange],
     ) -> None:
-        """Tell the user which work was rebased, and which refs still hold commits that they have removed.
+        """Tell the user which work a rebuild of the target branch has rebased, and which refs still hold commits that
+        the user has removed.
 
-        An ordinary amend, on which no agent has worked, gives no message.
+        Say nothing if the user has only amended a commit on which no agent has worked.
         """
         if rebased:
             self._notes.notify(
@@ -266,8 +293,10 @@ class FollowingDriver:
         refs = await self._repository.list_refs_containing(comparison.removed)
         refs = [each for each in refs if each.removeprefix("refs/heads/") != target.branch]
         if refs or (comparison.removed and target.tip != snapshot.queue.commit):
-            self._warnings.warn_of_event(texts.old_history_warning(target, [f"the reflog of {target.branch}", *refs]))
+            self._warnings.warn_of_event(
+                texts.build_old_history_warning(target, [f"the reflog of {target.branch}", *refs])
+            )
 
 
-def _branch_state(snapshot: QueueSnapshot, target: TargetBranchState) -> _BranchState:
+def _build_branch_state(snapshot: QueueSnapshot, target: TargetBranchState) -> _BranchState:
     return _BranchState(target, snapshot.queue.commit, snapshot.following.version)

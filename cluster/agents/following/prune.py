@@ -1,6 +1,6 @@
 """Implements `swoosh target prune`, which deletes SWOOSH's refs to history that the user has rewritten.
 
-The work on unfinished tasks stays, since it has not been rebased yet.
+The refs of unfinished tasks stay, because their work has not been rebased yet.
 """
 
 from __future__ import annotations
@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.agents.following.comparison import BranchComparer
-from cluster.agents.following.rebuild_request import read_target
+from cluster.agents.following.rebuild_request import read_target_branch_state
 from cluster.agents.git.branches import RECORDED_TARGET_REF, Branches
 from cluster.agents.git.old_history import (
-    HEADS,
+    BRANCH_REF_PREFIX,
     list_refs_containing,
     list_refs_with_reflog,
     list_remote_branches_containing,
@@ -26,10 +26,10 @@ from swoosh.state import MergeQueue, TaskState
 
 @dataclass(frozen=True, slots=True)
 class OldHistory:
-    """The refs, remote branches and reflogs that still hold commits which the user has removed.
+    """Lists the refs, remote branches and reflogs that still hold commits which the user has removed.
 
-    ``refs`` and ``remote_branches`` map each name to its commit. ``unfinished`` lists the tasks whose work may hold
-    such commits too, but must stay.
+    ``refs`` and ``remote_branches`` map each name to its commit. ``unfinished`` lists the unfinished tasks whose refs
+    may hold such commits too, but must not be deleted.
     """
 
     refs: dict[str, str]
@@ -39,7 +39,7 @@ class OldHistory:
 
     @property
     def names(self) -> list[str]:
-        """The names of everything that can be deleted, for a message to the user."""
+        """Return the names of the refs, remote branches and reflogs that can be deleted, for a message to the user."""
         remote = (f"{each} on the remote" for each in self.remote_branches)
         return [*self.refs, *remote, *(f"the reflog of {each}" for each in self.reflogs)]
 
@@ -53,7 +53,7 @@ async def find_old_history(
         ValueError: the target itself still has those commits.
         RepositoryError: git failed.
     """
-    target, branches = await read_target(repository, board.rules), Branches(home.git_folder, home.remote)
+    target, branches = await read_target_branch_state(repository, board.rules), Branches(home.git_folder, home.remote)
     if queue.resetting or (await BranchComparer(repository, board, queue, target).compare()).is_outdated:
         raise ValueError(
             f"{target.branch} is not rebuilt on {target.rules.base} yet. Run `swoosh up`, do what `swoosh report` then "
@@ -81,7 +81,7 @@ async def find_old_history(
         remote_branches={name: commit for name, commit in remote.items() if parse_task_id(name) not in unfinished},
         reflogs=[
             each
-            for each in await list_refs_with_reflog(branches, RECORDED_TARGET_REF, f"{HEADS}swoosh")
+            for each in await list_refs_with_reflog(branches, RECORDED_TARGET_REF, f"{BRANCH_REF_PREFIX}swoosh")
             if old and each not in refs
         ],
         unfinished=unfinished,
@@ -95,11 +95,13 @@ async def delete_old_history(home: Home, old: OldHistory) -> None:
         RepositoryError, ValueError: some refs could not be deleted.
     """
     local, remote = Branches(home.git_folder), Branches(home.git_folder, home.remote)
-    private = {name: commit for name, commit in old.refs.items() if not name.startswith(HEADS)}
+    private = {name: commit for name, commit in old.refs.items() if not name.startswith(BRANCH_REF_PREFIX)}
     await local.git("update-ref", "--stdin", send="".join(f"delete {name} {tip}\n" for name, tip in private.items()))
     if old.reflogs:
         await local.git("reflog", "expire", "--expire=all", *old.reflogs)
-    branches = [(local, name.removeprefix(HEADS), tip) for name, tip in old.refs.items() if name not in private]
+    branches = [
+        (local, name.removeprefix(BRANCH_REF_PREFIX), tip) for name, tip in old.refs.items() if name not in private
+    ]
     branches += [(remote, name, tip) for name, tip in old.remote_branches.items()]
     if remaining := [name for owner, name, tip in branches if not await owner.move(name, "", tip)]:
         raise ValueError(

@@ -1,4 +1,4 @@
-"""Writes the commits of a rebuilt target: the work that the user has not taken, on top of their branch."""
+"""Writes the commits of a rebuilt target branch: the work that the user has not taken, on top of the user's branch."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from swoosh.state import BoardTask, Check, TaskState
 
 
 class RebuiltTarget(NamedTuple):
-    """The tip of a rebuilt target, and its ``foreign`` commits, which belong to no task."""
+    """Holds the tip of a rebuilt target branch, and its ``foreign`` commits, which belong to no task."""
 
     tip: str
     foreign: Sequence[str] = ()
@@ -28,7 +28,11 @@ async def write_rebuilt_target(
     applied: Sequence[tuple[TargetChange, str]],
     check: Check,
 ) -> RebuiltTarget:
-    """Write the commits for each applied change and its tree, starting at ``base``. The last tree passed ``check``."""
+    """Write the commits of a rebuilt target branch on top of ``base``, for each change in ``applied`` with its
+    resulting tree.
+
+    ``check`` is the check that the last tree has passed.
+    """
     tasks = snapshot.board.tasks
     approved = {
         work.id: BatchItem(work.task, tasks[work.task], tree)
@@ -57,10 +61,10 @@ async def write_rebuilt_target(
 
 
 async def _is_approved_change(repository: MergeRepository, work: TargetChange, task: BoardTask) -> bool:
-    """Return whether the task's approvals apply to this change.
+    """Return whether the approvals of ``task`` still apply to the change ``work``.
 
-    They do not if the user's rewrite has altered the change. A task that was removed after the retention period has no
-    approvals left.
+    The approvals do not apply if the user's rewrite of the history has altered the change. A task that was removed
+    after the retention period has no approvals left.
     """
     if task.removed:
         return False

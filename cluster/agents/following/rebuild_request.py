@@ -1,6 +1,7 @@
-"""Implements `swoosh target rebuild`, which records a person's request and answers.
+"""Implements `swoosh target rebuild`, which records a person's request for a rebuild and their choices about work in
+doubt.
 
-A merger then rebuilds and checks the target.
+A merger then rebuilds and checks the target branch.
 """
 
 from __future__ import annotations
@@ -16,16 +17,18 @@ from cluster.agents.policy.merging.problems import format_full_warning
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.text import format_name_list, to_one_line
-from cluster.agents.steps import is_refused_by
+from cluster.agents.steps import is_refused_by_guard
 from swoosh import limits
 from swoosh.client import Accepted, Board
 from swoosh.state import RebuildAnswer, RebuildChoice, TaskRules
 
-_TRIES = 5
+_RECORD_ATTEMPTS_MAX = 5
 
 
 class RebuildRequestResult(NamedTuple):
-    """The work for which a rebuild request has recorded an answer, and the work that is still ``in_doubt``."""
+    """Holds the result of `swoosh target rebuild`: the changes for which the user's choice was recorded
+    (``answered``), and the changes that still need a choice (``in_doubt``).
+    """
 
     target: TargetBranchState
     answered: Sequence[TargetChange]
@@ -43,17 +46,17 @@ async def request_rebuild(
     """
     target, untaken, in_doubt = await _read_untaken_work(board, repository)
     if choice is None and in_doubt:
-        raise ValueError(format_full_warning(texts.work_in_doubt_warning(target, in_doubt)))
+        raise ValueError(format_full_warning(texts.build_work_in_doubt_warning(target, in_doubt)))
     chosen = _select_work(choice, names, untaken, in_doubt) if choice else []
     if choice is RebuildChoice.REDO:
-        await _check_not_removed(board, chosen)
+        await _reject_removed_tasks(board, chosen)
     answers = [RebuildAnswer(each.id, choice, each.task or "") for each in chosen if choice]
     for start in range(0, len(answers) or 1, limits.LOCATIONS_MAX):
         await _record_answers(board, answers[start : start + limits.LOCATIONS_MAX])
     return RebuildRequestResult(target, chosen, (await _read_untaken_work(board, repository))[2] if chosen else [])
 
 
-async def read_target(repository: MergeRepository, rules: TaskRules) -> TargetBranchState:
+async def read_target_branch_state(repository: MergeRepository, rules: TaskRules) -> TargetBranchState:
     """Read the newest commits of the target and of the base branch.
 
     Raises:
@@ -71,35 +74,41 @@ async def read_target(repository: MergeRepository, rules: TaskRules) -> TargetBr
 async def _read_untaken_work(
     board: Board, repository: MergeRepository
 ) -> tuple[TargetBranchState, Sequence[TargetChange], list[TargetChange]]:
-    """Return both branches, the work that the user has not taken, and the work that needs their decision."""
+    """Return the state of the target and base branches, the merged work that the user has not taken, and the work
+    that needs the user's decision.
+    """
     current, queue = await board.read_with_queue()
     if current.rules.delivery or current.rules.base == (current.rules.target or DEFAULT_TARGET_BRANCH):
         raise ValueError(f"this project's work goes straight into {current.rules.base}, so there is nothing to rebuild")
-    target = await read_target(repository, current.rules)
+    target = await read_target_branch_state(repository, current.rules)
     comparer = BranchComparer(repository, current, queue, target)
     untaken = (await comparer.compare()).untaken
-    return target, untaken, [each for each in untaken if each.doubt] or (await comparer.replay(untaken)).conflicts
+    return (
+        target,
+        untaken,
+        [each for each in untaken if each.doubt] or (await comparer.replay_on_user_branch(untaken)).conflicts,
+    )
 
 
 def _select_work(
     choice: RebuildChoice, names: Sequence[str], untaken: Sequence[TargetChange], in_doubt: Sequence[TargetChange]
 ) -> list[TargetChange]:
     candidates = {each.id: each for each in (*untaken, *in_doubt)}.values()
-    if unknown := [to_one_line(name) for name in names if name not in map(texts.work_name, candidates)]:
+    if unknown := [to_one_line(name) for name in names if name not in map(texts.format_work_name, candidates)]:
         hint = f"that is {texts.format_work_names(untaken)}" if untaken else "there is none"
         raise ValueError(f"{format_name_list(unknown)} is not among the merged work that you have not taken; {hint}")
-    chosen = [each for each in candidates if texts.work_name(each) in names] if names else list(in_doubt)
+    chosen = [each for each in candidates if texts.format_work_name(each) in names] if names else list(in_doubt)
     if not chosen:
         raise ValueError(f"no work is in doubt; name the tasks that you mean: {texts.REBUILD_COMMAND} --{choice} TASK")
     for each in chosen if choice is RebuildChoice.KEEP else ():
         if each.doubt and not each.doubt.can_be_kept:
             raise ValueError(
-                f"{texts.work_name(each)} cannot be kept: {each.doubt.reason}. Use --taken, --redo or --drop"
+                f"{texts.format_work_name(each)} cannot be kept: {each.doubt.reason}. Use --taken, --redo or --drop"
             )
     return chosen
 
 
-async def _check_not_removed(board: Board, work: Sequence[TargetChange]) -> None:
+async def _reject_removed_tasks(board: Board, work: Sequence[TargetChange]) -> None:
     tasks = (await board.read()).tasks
     if removed := [each.task for each in work if each.task in tasks and tasks[each.task].removed]:
         raise ValueError(
@@ -110,13 +119,14 @@ async def _check_not_removed(board: Board, work: Sequence[TargetChange]) -> None
 
 
 async def _record_answers(board: Board, answers: Sequence[RebuildAnswer]) -> None:
-    """Record the request and its answers, and retry if a merger's step gets in between.
+    """Record the rebuild request with the user's ``answers``, and retry if a concurrent step of a merger makes the
+    cluster refuse it.
 
-    Each answer names its commit, so it stays valid whatever a merger has recorded meanwhile.
+    Each answer names its commit, so the answer stays valid whatever a merger has recorded meanwhile.
     """
-    for tries_left in reversed(range(_TRIES)):
+    for tries_left in reversed(range(_RECORD_ATTEMPTS_MAX)):
         outcome = await board.request_rebuild((await board.read_with_queue())[1], answers)
         if isinstance(outcome, Accepted):
             return
-        if not (tries_left and is_refused_by(outcome, "following_unchanged")):
+        if not (tries_left and is_refused_by_guard(outcome, "following_unchanged")):
             raise ValueError(explain_unaccepted_step(outcome))

@@ -14,14 +14,16 @@ from cluster.agents.forges.interface import ForgeAddress
 from cluster.agents.forges.registry import FORGES
 from swoosh.state import ForgeKind
 
-_ALIASES = {alias: host for each in FORGES.values() for alias, host in each.host_aliases.items()}
+_HOSTS_BY_ALIAS = {alias: host for each in FORGES.values() for alias, host in each.host_aliases.items()}
 _WEB_PORTS = {"http": 80, "https": 443}
-_SCP_STYLE = re.compile(r"(?P<host>(?:[^/@]*@)?(?:\[[^/\]]+\]|[^/:]{2,})):(?!:)(?P<path>.*)")
+_SCP_STYLE_URL_PATTERN = re.compile(r"(?P<host>(?:[^/@]*@)?(?:\[[^/\]]+\]|[^/:]{2,})):(?!:)(?P<path>.*)")
 
 
 @dataclass(frozen=True, slots=True)
 class RemoteUrl:
-    """The parsed URL of a git remote, without user and password. ``path`` has no outer slashes and no ``.git``."""
+    """Holds the parsed URL of a git remote, without user and password. ``path`` has no outer slashes and no
+    ``.git``.
+    """
 
     scheme: str
     host: str
@@ -30,12 +32,15 @@ class RemoteUrl:
 
     @property
     def is_web(self) -> bool:
-        """Whether git reaches the remote over HTTP or HTTPS."""
+        """Return whether git reaches the remote over HTTP or HTTPS."""
         return self.scheme in _WEB_PORTS
 
     @property
     def origin(self) -> str:
-        """The origin of the host's web pages. For an SSH remote, it is assumed to be HTTPS on the default port."""
+        """Return the origin (scheme, host and port) of the host's web pages.
+
+        For an SSH remote, assume HTTPS on the default port.
+        """
         host = f"[{self.host}]" if ":" in self.host else self.host
         if not self.is_web:
             return f"https://{host}"
@@ -43,19 +48,19 @@ class RemoteUrl:
 
     @property
     def known_kind(self) -> ForgeKind | None:
-        """The kind of forge, if the host is a well-known one such as github.com."""
+        """Return the kind of forge if the host is well known, such as github.com, and otherwise None."""
         return next(
             (each.kind for each in FORGES.values() for host in each.hosts if fnmatchcase(self.host, host)), None
         )
 
 
-def parse_remote(url: str) -> RemoteUrl:
+def parse_remote_url(url: str) -> RemoteUrl:
     """Parse a remote's URL, or an address such as ``git@host:team/atlas.git``.
 
     Raises:
         ValueError: it does not name a host and a repository with its owner.
     """
-    if "://" not in url and (match := _SCP_STYLE.fullmatch(url)):
+    if "://" not in url and (match := _SCP_STYLE_URL_PATTERN.fullmatch(url)):
         url = f"ssh://{match['host']}/{match['path']}"
     try:
         parts = urlsplit(url)
@@ -66,7 +71,7 @@ def parse_remote(url: str) -> RemoteUrl:
     if parts.scheme == "file" or not host or "/" not in path:
         without_password = re.sub(r"(?<=://).*@", "", url)
         raise ValueError(f"{without_password} is not hosted at a forge, so there can be no pull requests")
-    return RemoteUrl(parts.scheme, _ALIASES.get(host, host), port, path)
+    return RemoteUrl(parts.scheme, _HOSTS_BY_ALIAS.get(host, host), port, path)
 
 
 def derive_forge_address(kind: ForgeKind, remote: str, api: str | None = None) -> ForgeAddress:
@@ -78,7 +83,7 @@ def derive_forge_address(kind: ForgeKind, remote: str, api: str | None = None) -
     Raises:
         ValueError: the remote is not at a forge, or ``api`` is not a URL.
     """
-    forge, url = FORGES[kind], parse_remote(remote)
+    forge, url = FORGES[kind], parse_remote_url(remote)
     api = _validate_api_url(api) if api else None
     api_site = api.removesuffix(forge.api_path) if api and api.endswith(forge.api_path) else None
     if not forge.has_subgroups:
@@ -89,7 +94,7 @@ def derive_forge_address(kind: ForgeKind, remote: str, api: str | None = None) -
         path = url.path
     prefix = f"/{url.path.removesuffix(path)}".rstrip("/")
     site = url.origin + prefix if url.is_web else api_site or url.origin
-    hosted = forge.hosted_api_url(url.host) if kind is url.known_kind else None
+    hosted = forge.build_hosted_api_url(url.host) if kind is url.known_kind else None
     return ForgeAddress(kind, api or hosted or site + forge.api_path, site, path)
 
 

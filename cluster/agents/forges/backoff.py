@@ -13,9 +13,14 @@ from swoosh.client.retry import parse_retry_after
 from swoosh.client.transport import HttpReply
 
 BACKOFF_SECONDS = (2.0, 60.0)
-"""The first and the longest pause after failures. The pause doubles with each failure."""
-THROTTLED_SECONDS = (60.0, 3_600.0)
-"""The first and the longest pause for a forge that throttles without naming a time. GitHub asks for a minute."""
+"""Holds the first and the longest pause, in seconds, after failed requests to a forge.
+
+The pause doubles with each failure.
+"""
+THROTTLED_PAUSE_SECONDS = (60.0, 3_600.0)
+"""Holds the first and the longest pause, in seconds, for a forge that throttles requests without saying how long to
+wait. GitHub asks for at least a minute.
+"""
 
 
 class ForgeBackoff:
@@ -33,19 +38,25 @@ class ForgeBackoff:
             raise self._error(self._text, remaining)
 
     def pause(self, text: str, seconds: float, error: type[ForgeUnusable] = ForgeUnusable) -> ForgeUnusable:
-        """Start a pause, unless a longer one is already running. Return the error to raise."""
+        """Pause requests to the forge for ``seconds``, unless a longer pause is already running.
+
+        Return the error that the caller should raise.
+        """
         now = self._clock.monotonic()
         if now + seconds > self._until:
             self._until, self._error, self._text = now + seconds, error, text
         return self._error(self._text, self._until - now)
 
-    def count_failure(self, bounds: tuple[float, float] = BACKOFF_SECONDS) -> float:
-        """Count a failure, and return how long to pause after it."""
+    def record_failure_and_get_pause(self, bounds: tuple[float, float] = BACKOFF_SECONDS) -> float:
+        """Count a failed request, and return how many seconds to pause after it.
+
+        ``bounds`` holds the first and the longest pause.
+        """
         self._failures += 1
         return min(bounds[0] * 2.0 ** min(self._failures - 1, 20), bounds[1])
 
     def reset_failures(self) -> None:
-        """Reset the count of failures, so that the next one gets the shortest pause."""
+        """Reset the count of failures, so that the next failure gets the shortest pause."""
         self._failures = 0
 
 
@@ -72,7 +83,7 @@ def read_retry_delay(reply: HttpReply, now_ms: int) -> float:
         return parse_retry_after(reply)
     is_time = len(reset) >= 10  # GitHub and GitLab send a timestamp, and gateways the seconds until then
     seconds = float(reset) - (now_ms / 1000 if is_time else 0) + 1
-    return min(max(seconds, parse_retry_after(reply)), THROTTLED_SECONDS[1])
+    return min(max(seconds, parse_retry_after(reply)), THROTTLED_PAUSE_SECONDS[1])
 
 
 def read_response_time_ms(reply: HttpReply) -> int | None:

@@ -7,7 +7,7 @@ from abc import abstractmethod
 from collections.abc import Iterable
 from typing import ClassVar
 
-from cluster.agents.forges.documents import GHOST, LenientJson
+from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.http import ForgeHttp, RequestRejected
 from cluster.agents.forges.interface import TITLE_CHARS_MAX, Forge, ForgeAddress, ForgeError, NotFound
 from cluster.agents.forges.policy.items import (
@@ -22,10 +22,12 @@ from cluster.agents.forges.policy.items import (
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
 
-RIGHTS_SECONDS = 600.0
-"""How long a person's write access is cached."""
-LAG_MS = 3_000
-"""How long a change may take to appear in a list, while the list is read or the forge's replicas catch up."""
+WRITE_ACCESS_CACHE_SECONDS = 600.0
+"""Sets how long the forge's answer about a person's write access is cached."""
+LISTING_LAG_MS = 3_000
+"""Is the time that a change may take to appear in a forge's lists, while a list is being read or the forge's
+replicas catch up.
+"""
 LABEL_COLOR = "1f6feb"
 
 
@@ -40,7 +42,7 @@ class ForgeClient(Forge):
     """
 
     HIDDEN_MS: ClassVar[int] = 1_000
-    HIDDEN_STEP_MS: ClassVar[int] = LAG_MS
+    HIDDEN_STEP_MS: ClassVar[int] = LISTING_LAG_MS
     DRAFT_PREFIX: ClassVar[str]
     DRAFT_TITLE: ClassVar[re.Pattern[str]]
 
@@ -52,8 +54,8 @@ class ForgeClient(Forge):
     def kind(self) -> ForgeKind:
         return self._address.kind
 
-    async def has_rights(self, login: str) -> bool:
-        if login.lower() in (GHOST, ""):
+    async def has_write_access(self, login: str) -> bool:
+        if login.lower() in (GHOST_LOGIN, ""):
             return False
         now = self._clock.monotonic()
         if (cached := self._rights.get(login)) is not None and now < cached[1]:
@@ -63,7 +65,7 @@ class ForgeClient(Forge):
         except NotFound:
             may_write = False
         self._rights = {name: each for name, each in self._rights.items() if now < each[1]}
-        self._rights[login] = (may_write, now + RIGHTS_SECONDS)
+        self._rights[login] = (may_write, now + WRITE_ACCESS_CACHE_SECONDS)
         return may_write
 
     async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> ForgePull:
@@ -79,12 +81,12 @@ class ForgeClient(Forge):
         pull = await self.pull(number)
         if pull.is_draft != is_draft:
             ready = self.DRAFT_TITLE.sub("", pull.title) or pull.branch
-            await self._set_title(number, self._draft_title(ready) if is_draft else ready)
+            await self._set_title(number, self._format_draft_title(ready) if is_draft else ready)
 
     async def _create_draft(self, branch: str, base: str, title: str, text: str) -> ForgePull:
-        return await self._create_pull(branch, base, self._draft_title(title), text)
+        return await self._create_pull(branch, base, self._format_draft_title(title), text)
 
-    def _draft_title(self, title: str) -> str:
+    def _format_draft_title(self, title: str) -> str:
         return (self.DRAFT_PREFIX + title)[:TITLE_CHARS_MAX]
 
     def _is_draft(self, item: LenientJson) -> bool:
@@ -96,22 +98,27 @@ class ForgeClient(Forge):
 
     @abstractmethod
     async def _read_write_access(self, login: str) -> bool:
-        """Ask the forge whether a person may write to the repository.
+        """Ask the forge whether the person ``login`` may write to the repository.
 
-        It may raise ``NotFound`` instead of saying no.
+        An implementation may raise ``NotFound`` instead of returning False.
         """
 
     @abstractmethod
     async def _create_pull(self, branch: str, base: str, title: str, text: str) -> ForgePull:
-        """Create a pull request. Raise ``RequestRejected`` if one is already open for these branches."""
+        """Create a pull request.
+
+        Raise ``RequestRejected`` if a pull request from ``branch`` into ``base`` is already open.
+        """
 
     def _compute_updated_ms(self, item: LenientJson) -> int:
-        """Return the ``updated_ms`` of an item that was just read.
+        """Return the ``updated_ms`` of an issue or pull request that was just read, from which a caller can continue to
+        poll for changes.
 
-        It is never later than the forge's time minus ``LAG_MS``, so no earlier change can still appear.
+        The result is never later than the forge's time minus ``LISTING_LAG_MS``, so no earlier change can still appear
+        in the forge's lists.
         """
         stamped = item["updated_at"].time_ms
-        passed = max(self._http.now_ms - stamped, 0) - LAG_MS
+        passed = max(self._http.now_ms - stamped, 0) - LISTING_LAG_MS
         return stamped and stamped + min(passed - passed % self.HIDDEN_STEP_MS, self.HIDDEN_MS)
 
     def _earliest_timestamp_ms(self, since_ms: int) -> int:
@@ -119,7 +126,7 @@ class ForgeClient(Forge):
         return max(since_ms - self.HIDDEN_MS + 1, 1)
 
     def _require_field(self, item: LenientJson, member: str) -> LenientJson:
-        """Return a single item from the forge, or raise ``ForgeError`` if it lacks the field ``member``."""
+        """Return the forge's JSON object ``item``, or raise ``ForgeError`` if it lacks the field ``member``."""
         if not item[member]:
             raise ForgeError(f"{self._http.name} has sent an answer without `{member}`. Check --forge-api.")
         return item
@@ -131,22 +138,27 @@ def is_pull_between(pull: ForgePull, branch: str, base: str) -> bool:
 
 
 def find_newest_pull(pulls: Iterable[ForgePull], branch: str, base: str) -> ForgePull | None:
-    """Return the open pull request from ``branch`` into ``base``, or else the newest one, or None."""
+    """Return the open pull request from ``branch`` into ``base``.
+
+    If none is open, return the newest pull request between those branches, or None.
+    """
     matching = (pull for pull in pulls if is_pull_between(pull, branch, base))
     return max(matching, key=lambda pull: (pull.state is PullState.OPEN, pull.number), default=None)
 
 
 def build_conversation(events: Iterable[ForgeEvent], comments: Iterable[ForgeComment]) -> ForgeConversation:
     """Return a conversation with these events and comments, sorted oldest first."""
-    return ForgeConversation(tuple(sorted(events, key=_item_time)), tuple(sorted(comments, key=_item_time)))
+    return ForgeConversation(
+        tuple(sorted(events, key=_get_item_time_ms)), tuple(sorted(comments, key=_get_item_time_ms))
+    )
 
 
 def build_reviews(verdicts: Iterable[ForgeReview], comments: Iterable[ReviewComment]) -> ForgeReviews:
     """Return these reviews and their comments, sorted oldest first."""
-    return ForgeReviews(tuple(sorted(verdicts, key=_item_time)), tuple(sorted(comments, key=_item_time)))
+    return ForgeReviews(tuple(sorted(verdicts, key=_get_item_time_ms)), tuple(sorted(comments, key=_get_item_time_ms)))
 
 
-def _item_time(item: ForgeEvent | ForgeComment | ForgeReview | ReviewComment) -> int:
+def _get_item_time_ms(item: ForgeEvent | ForgeComment | ForgeReview | ReviewComment) -> int:
     return item.at_ms
 
 
@@ -156,5 +168,8 @@ def parse_item_number(item_id: str) -> int:
 
 
 def is_same_second_or_later(time_ms: int, than_ms: int) -> bool:
-    """Return whether ``time_ms`` is in the same second as ``than_ms`` or later. A missing time (0) counts too."""
+    """Return whether ``time_ms`` is in the same second as ``than_ms`` or later.
+
+    Also return True if ``time_ms`` is 0, which means that the time is unknown.
+    """
     return not time_ms or time_ms // 1000 >= than_ms // 1000

@@ -1,8 +1,9 @@
-"""Decides which of several helpers posts a comment at the forge.
+"""Decides which of several helper processes posts a comment at the forge.
 
-All helpers wake up at the same step, and each finds the comment missing. A forge has no conditional write, so the log
-decides: a helper first records a claim among the task's handled events, and only the first such step is accepted. If
-the comment is still missing a while later, its helper has probably died, and another claim may be made.
+All helpers wake up at the same step, and each finds the comment missing. A forge has no conditional write, so the
+cluster's log decides: a helper first records a claim among the task's handled events, and only the first such step is
+accepted. If the comment is still missing a while later, the helper that claimed it has probably died, and another
+helper may claim it.
 """
 
 from __future__ import annotations
@@ -14,17 +15,24 @@ from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board
 from swoosh.state import BoardTask, SteeringAction
 
-CLAIM_SECONDS = 45.0
-"""How long another helper's claim lasts. That is longer than a request to the forge may take."""
-_CLAIM_BACKOFF_FACTOR = 4
-"""Another helper's claim lasts this many times longer for each claim that this helper has made for the same comment.
+COMMENT_CLAIM_SECONDS = 45.0
+"""Sets how long a helper waits for another helper that has claimed a comment to post it.
 
-Otherwise helpers would take turns for ever at a comment that the forge lets nobody post.
+The time is longer than a request to the forge may take.
+"""
+_CLAIM_BACKOFF_FACTOR = 4
+"""Multiplies the time that a helper waits for another helper's claim, once for each claim that the waiting helper has
+itself made for the same comment.
+
+Otherwise helpers would take turns forever at a comment that the forge lets nobody post.
 """
 
 
 class CommentClaims:
-    """Claims the right to post comments, for one helper. ``by`` is the forge's name in the steps that it proposes."""
+    """Claims the right to post comments at a forge, for one of several helper processes.
+
+    ``by`` is the name under which the forge appears in the steps that record the claims.
+    """
 
     def __init__(self, board: Board, by: str, clock: Clock) -> None:
         self._board, self._by, self._clock = board, by, clock
@@ -33,26 +41,26 @@ class CommentClaims:
         """When another helper's claim was first seen while its comment was missing, by task and event."""
 
     async def claim(self, name: str, task: BoardTask, comment: str) -> bool:
-        """Try to claim a task's missing ``comment``, named by its marker.
+        """Try to claim the right to post a task's missing ``comment``, which is identified by its marker.
 
-        Return whether this helper may post it now.
+        Return whether this helper may post the comment now.
         """
         handled = task.handled.latest if task.handled else {}
-        number = next(each for each in count(1) if _claim_event_id(comment, each) not in handled)
+        number = next(each for each in count(1) if _format_claim_event_id(comment, each) not in handled)
         if number > 1:
-            now, last = self._clock.monotonic(), (name, _claim_event_id(comment, number - 1))
+            now, last = self._clock.monotonic(), (name, _format_claim_event_id(comment, number - 1))
             if last in self._own:
                 return True
-            own = sum((name, _claim_event_id(comment, each)) in self._own for each in range(1, number))
-            if now < self._seen_at.setdefault(last, now) + CLAIM_SECONDS * _CLAIM_BACKOFF_FACTOR**own:
+            own = sum((name, _format_claim_event_id(comment, each)) in self._own for each in range(1, number))
+            if now < self._seen_at.setdefault(last, now) + COMMENT_CLAIM_SECONDS * _CLAIM_BACKOFF_FACTOR**own:
                 return False
             del self._seen_at[last]
-        events = make_undated_event(task, _claim_event_id(comment, number))
+        events = make_undated_event(task, _format_claim_event_id(comment, number))
         outcome = await self._board.steer(name, SteeringAction.NOTHING.value, "", by=self._by, events=events)
         if isinstance(outcome, Accepted):
-            self._own.add((name, _claim_event_id(comment, number)))
+            self._own.add((name, _format_claim_event_id(comment, number)))
         return isinstance(outcome, Accepted)
 
 
-def _claim_event_id(comment: str, number: int) -> str:
+def _format_claim_event_id(comment: str, number: int) -> str:
     return f"post-{comment.replace(' ', '-')}-{number}"

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster.agents.credentials import CREDENTIALS, GitLogin
-from cluster.agents.forges.address import parse_remote
+from cluster.agents.credentials import FORGE_CREDENTIALS, GitLogin
+from cluster.agents.forges.address import parse_remote_url
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeAddress
 from cluster.agents.forges.policy.items import ForgeRepository
 from cluster.agents.forges.registry import FORGES, create_forge_client
@@ -22,21 +22,21 @@ from cluster.agents.policy.text import to_one_line
 from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh.state import ForgeKind
 
-LABEL = "swoosh"
-GIT_SECONDS = 60.0
+TASK_ISSUE_LABEL = "swoosh"
+GIT_TIMEOUT_SECONDS = 60.0
 _NO_PROMPT_VARIABLES = {"GIT_ASKPASS": "", "SSH_ASKPASS": "", "GCM_INTERACTIVE": "never"}
 
 
 @dataclass(frozen=True, slots=True)
 class GitRemote:
-    """The git remote ``name`` of the repository in ``git_folder``."""
+    """Identifies the git remote ``name`` of the repository in ``git_folder``."""
 
     git_folder: Path
     name: str
 
     @property
     def branches(self) -> Branches:
-        """The branches of this remote."""
+        """Return the ``Branches`` object that reads and moves the branches of this remote."""
         return Branches(self.git_folder, self.name)
 
     async def url(self) -> str:
@@ -48,7 +48,7 @@ class GitRemote:
         return await self.branches.git("remote", "get-url", self.name)
 
 
-async def find_remote(git_folder: Path, shared: str, base: str) -> GitRemote:
+async def find_forge_remote(git_folder: Path, shared: str, base: str) -> GitRemote:
     """Return the remote that is at the forge.
 
     That is the ``shared`` remote if there is one. Otherwise it is the base branch's remote, origin, or the only remote.
@@ -73,9 +73,9 @@ async def find_remote(git_folder: Path, shared: str, base: str) -> GitRemote:
 
 @dataclass(frozen=True, slots=True)
 class ForgeConnection:
-    """A client for the forge at ``address``, with the git remote that belongs to it.
+    """Holds a client for the forge at ``address``, and the git remote that is hosted there.
 
-    ``renew_token`` looks up the token again, updates git's login with it, and returns it.
+    ``renew_token`` looks up the forge's token again, updates git's login with that token, and returns the token.
     """
 
     remote: GitRemote
@@ -86,13 +86,15 @@ class ForgeConnection:
 
     @property
     def forge_name(self) -> str:
-        """The name of this kind of forge in messages, such as "GitHub"."""
+        """Return the name of this kind of forge for messages, such as "GitHub"."""
         return FORGES[self.address.kind].dialect.name
 
     @property
     def git_uses_token(self) -> bool:
-        """Whether git logs in with the forge's token, because it has no credentials of its own for the remote."""
-        return self.remote.git_folder in CREDENTIALS.logins
+        """Return whether git logs in with the forge's token, because git has no credentials of its own for the
+        remote.
+        """
+        return self.remote.git_folder in FORGE_CREDENTIALS.logins
 
 
 async def connect_to_forge(
@@ -117,20 +119,20 @@ async def connect_to_forge(
     """
     url = await remote.url()
     address = await find_forge_behind_alias(url, kind, api, remote.branches.git, clock)
-    scheme, host = _api_origin(address)
+    scheme, host = _get_api_scheme_and_host(address)
     if scheme != "https" and chosen_by is HostChosenBy.PROJECT:
         raise NoToken(
             f"the project names {address.url}, and this helper sends no token over plain http unless you name the "
             "forge with --forge-api, or the project with --project"
         )
     token = await tokens.find(address.kind, host, chosen_by)
-    remote_url = parse_remote(url)
+    remote_url = parse_remote_url(url)
     fits_git = for_git and remote_url.is_web and remote_url.origin == f"{scheme}://{host}"
 
     async def update_git_login(current: ForgeToken) -> None:
         """Give git the token if it needs one. It may start to, since it erases a password that was refused."""
-        if fits_git and (remote.git_folder in CREDENTIALS.logins or not await _has_credentials(remote, url)):
-            CREDENTIALS.logins[remote.git_folder] = GitLogin(url, FORGES[address.kind].git_user, current.value)
+        if fits_git and (remote.git_folder in FORGE_CREDENTIALS.logins or not await _has_git_credentials(remote, url)):
+            FORGE_CREDENTIALS.logins[remote.git_folder] = GitLogin(url, FORGES[address.kind].git_user, current.value)
 
     async def renew_token() -> str:
         nonlocal token
@@ -143,11 +145,11 @@ async def connect_to_forge(
 
     await update_git_login(token)
     if fits_git:
-        CREDENTIALS.renewals[remote.git_folder] = renew_token
+        FORGE_CREDENTIALS.renewals[remote.git_folder] = renew_token
     return ForgeConnection(remote, address, create_forge_client(address, renew_token, clock), token.origin, renew_token)
 
 
-async def check_rights(connection: ForgeConnection) -> ForgeRepository:
+async def check_token_rights(connection: ForgeConnection) -> ForgeRepository:
     """Check that the token may write to the repository and read its issues, without changing anything.
 
     Raises:
@@ -162,7 +164,7 @@ async def check_rights(connection: ForgeConnection) -> ForgeRepository:
         )
     await connection.forge.list_open_pulls()
     if repository.has_issues:
-        await connection.forge.list_labelled_issues(LABEL)
+        await connection.forge.list_labelled_issues(TASK_ISSUE_LABEL)
     return repository
 
 
@@ -175,12 +177,12 @@ async def check_push_access(connection: ForgeConnection, base: str, clock: Clock
     """
     name, branches = connection.remote.name, connection.remote.branches
     try:
-        base = base or await run_with_timeout(clock, GIT_SECONDS, branches.default_branch())
-        if tip := await run_with_timeout(clock, GIT_SECONDS * 10, branches.tip(base)):
+        base = base or await run_with_timeout(clock, GIT_TIMEOUT_SECONDS, branches.default_branch())
+        if tip := await run_with_timeout(clock, GIT_TIMEOUT_SECONDS * 10, branches.tip(base)):
             pushing = branches.shared.push(
                 [RefUpdate("refs/heads/swoosh/tasks/_", tip)], SECRETS_ONLY_SCAN, "--dry-run"
             )
-            await run_with_timeout(clock, GIT_SECONDS, pushing)
+            await run_with_timeout(clock, GIT_TIMEOUT_SECONDS, pushing)
             return
     except (GitError, TimeoutError) as error:
         message = to_one_line(str(error))
@@ -196,26 +198,27 @@ async def check_push_access(connection: ForgeConnection, base: str, clock: Clock
     )
 
 
-async def create_label(connection: ForgeConnection, repository: ForgeRepository) -> None:
+async def ensure_task_label(connection: ForgeConnection, repository: ForgeRepository) -> None:
     """Create the label that makes an issue a task, unless it exists or issues are turned off.
 
     Raises:
         ForgeError: the forge refuses, or does not answer.
     """
     if repository.has_issues:
-        await connection.forge.ensure_label(LABEL, "Makes this issue a task for the coding agents of SWOOSH")
+        await connection.forge.ensure_label(TASK_ISSUE_LABEL, "Makes this issue a task for the coding agents of SWOOSH")
 
 
-def _api_origin(address: ForgeAddress) -> tuple[str, str]:
+def _get_api_scheme_and_host(address: ForgeAddress) -> tuple[str, str]:
     """Return the scheme of the forge's API, and the host whose token the API needs."""
     parts = urlsplit(address.api)
-    return parts.scheme, FORGES[address.kind].host_of_api(parts.netloc.lower())
+    return parts.scheme, FORGES[address.kind].get_token_host_for_api(parts.netloc.lower())
 
 
-async def _has_credentials(remote: GitRemote, url: str) -> bool:
-    """Return whether git has a password for this URL without prompting: in the URL, or from a credential helper.
+async def _has_git_credentials(remote: GitRemote, url: str) -> bool:
+    """Return whether git has a password for ``url`` without prompting: in the URL itself, or from a credential helper.
 
-    The helper of a Codespace returns the variable GITHUB_TOKEN, and so an empty password once that is hidden.
+    An empty password does not count. The credential helper of a GitHub Codespace returns an empty password once SWOOSH
+    has hidden the variable GITHUB_TOKEN.
     """
     if urlsplit(url).password:
         return True

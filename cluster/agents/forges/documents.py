@@ -13,13 +13,13 @@ from typing import Any
 
 from cluster.network.received_text import sanitize_text
 
-GHOST = "ghost"
-"""The login for an author whose account was deleted or is unknown. It never has rights."""
-_COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
+GHOST_LOGIN = "ghost"
+"""Is the login name used for an author whose account was deleted or is unknown. This login never has write access."""
+_COMMIT_ID_PATTERN = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 
 
 class LenientJson:
-    """A JSON value whose accessors return an empty value if it has the wrong type.
+    """Wraps a JSON value. Its accessors return an empty value if the JSON value has the wrong type.
 
     Indexing it by a field's name gives another ``LenientJson``, which is null if the field is missing.
     """
@@ -31,9 +31,9 @@ class LenientJson:
 
     @classmethod
     def parse(cls, body: bytes) -> LenientJson:
-        """Parse a response body, and return null if it is not JSON.
+        """Parse a response body, and return a null value if the body is not JSON.
 
-        This uses the standard library, because that accepts unpaired surrogates.
+        This uses the standard library's parser, because that parser accepts unpaired Unicode surrogates.
         """
         try:
             return cls(json.loads(body.decode(errors="replace")))
@@ -48,52 +48,58 @@ class LenientJson:
 
     @property
     def objects(self) -> list[LenientJson]:
-        """The objects in this array. Other elements are skipped."""
+        """Return the JSON objects in this array, and skip its other elements."""
         return (
             [LenientJson(each) for each in self.value if isinstance(each, dict)] if isinstance(self.value, list) else []
         )
 
     @property
     def strings(self) -> list[str]:
-        """The strings in this array. Other elements are skipped."""
+        """Return the strings in this array, and skip its other elements."""
         elements = self.value if isinstance(self.value, list) else []
         return [LenientJson(each).text for each in elements if isinstance(each, str)]
 
     @property
     def text(self) -> str:
-        """This value as a string that UTF-8 can encode, with CRLF, which browsers submit, converted to LF."""
+        """Return this value as a string that UTF-8 can encode, or an empty string if it is not a string.
+
+        CRLF line ends, which browsers submit, are converted to LF.
+        """
         if not isinstance(self.value, str):
             return ""
         return self.value.encode(errors="replace").decode().replace("\r\n", "\n")
 
     @property
     def cleaned(self) -> str:
-        """This string or number as text that may go into a proposal."""
+        """Return this string or number as sanitized text that is safe to send to the cluster in a proposal.
+
+        Return an empty string for any other type.
+        """
         return sanitize_text(str(self.value)) if type(self.value) in (str, int, float) else ""
 
     @property
     def members(self) -> dict[str, Any]:
-        """This JSON object as a dictionary, which is empty for any other type."""
+        """Return this JSON object as a dictionary, or an empty dictionary if the value is not an object."""
         return self.value if isinstance(self.value, dict) else {}
 
     @property
     def login(self) -> str:
-        """The login name in this user object, or ``GHOST`` if it has none."""
-        return self["login"].text or self["username"].text or GHOST
+        """Return the login name in this user object, or ``GHOST_LOGIN`` if the object has no login name."""
+        return self["login"].text or self["username"].text or GHOST_LOGIN
 
     @property
     def number(self) -> int:
-        """This value as an integer, or 0 if it is negative or not an integer."""
+        """Return this value as an integer, or 0 if it is negative or not an integer."""
         return max(self.value, 0) if type(self.value) is int else 0
 
     @property
     def commit(self) -> str | None:
-        """This value if it is a full commit id, and otherwise None."""
-        return self.text if _COMMIT.fullmatch(self.text) else None
+        """Return this value if it is a full commit id, and otherwise None."""
+        return self.text if _COMMIT_ID_PATTERN.fullmatch(self.text) else None
 
     @property
     def time_ms(self) -> int:
-        """This RFC 3339 timestamp in milliseconds since the epoch, or 0 if it is not valid."""
+        """Return this RFC 3339 timestamp in milliseconds since the epoch, or 0 if it is not valid."""
         try:
             return max(round(datetime.fromisoformat(self.text).timestamp() * 1000), 0)
         except (ValueError, OverflowError):

@@ -1,6 +1,8 @@
-"""Defines the description of a kind of forge: its addresses and its tokens. webhooks.py reads its webhooks.
+"""Defines ``ForgeType``, which describes the addresses and tokens of one kind of forge. webhooks.py reads the webhooks
+of forges.
 
-Each forge's file has a ``ForgeType`` beside its client. Other code uses that, and never tests which forge it has.
+Each forge's module defines a ``ForgeType`` beside its client. Other code uses that description, and never tests which
+forge it is talking to.
 """
 
 from __future__ import annotations
@@ -15,8 +17,11 @@ from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.http import HttpDialect
 from swoosh.state import ForgeKind
 
-RunProgram = Callable[..., Awaitable[str]]
-"""A function that runs the forge's ``program`` with arguments, and returns its output, which is empty on failure."""
+RunForgeProgram = Callable[..., Awaitable[str]]
+"""Is the type of a function that runs the forge's command line client with arguments.
+
+The function returns the client's output, or an empty string on failure.
+"""
 
 
 class ForgeType(ABC):
@@ -56,23 +61,30 @@ class ForgeType(ABC):
     login_folders: ClassVar[tuple[str, ...]]
     login_variables: ClassVar[tuple[str, ...]] = ()
 
-    def hosted_api_url(self, host: str) -> str | None:
-        """Return the API's URL for one of the well-known ``hosts``, or None if it is at ``api_path`` as usual."""
+    def build_hosted_api_url(self, host: str) -> str | None:
+        """Return the API's URL for ``host``, which is one of the forge's well-known hosts.
+
+        Return None if the API is at the usual ``api_path`` of that host.
+        """
         return None
 
-    def host_of_api(self, api_host: str) -> str:
-        """Return the host whose token is sent to the API at ``api_host``. This reverses ``hosted_api_url``."""
+    def get_token_host_for_api(self, api_host: str) -> str:
+        """Return the forge host whose token is sent to the API at ``api_host``, such as github.com for api.github.com.
+
+        This reverses ``build_hosted_api_url``.
+        """
         return api_host
 
-    def repository_path(self, path: str) -> str:
+    def build_repository_api_path(self, path: str) -> str:
         """Return the path in the API for the repository ``path``, such as ``team/atlas``."""
         return f"/repos/{quote(path)}"
 
     @abstractmethod
     def matches_probe_response(self, headers: Mapping[str, str], body: LenientJson) -> bool:
-        """Return whether the response to the probe comes from this kind of forge.
+        """Return whether the response to a request for ``probe_path``, sent without a token, comes from this kind of
+        forge.
 
-        Even a forge that requires a token can be recognized by the way in which it refuses.
+        Even a forge that requires a token can be recognized by the way in which it refuses the request.
         """
 
     def select_token_variables(self, host: str, named: str | None) -> tuple[tuple[str, ...], str | None]:
@@ -82,6 +94,6 @@ class ForgeType(ABC):
         """
         return self.token_variables, named or self.public_host
 
-    async def read_login_token(self, host: str, run: RunProgram) -> str | None:
+    async def read_login_token(self, host: str, run: RunForgeProgram) -> str | None:
         """Return the token with which the forge's command line client is logged in at a host, if there is one."""
         return None

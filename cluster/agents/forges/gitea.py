@@ -37,40 +37,40 @@ from cluster.agents.forges.policy.items import (
 )
 from swoosh.state import ForgeKind, PullState
 
-_WRITERS = ("write", "admin", "owner")
+_WRITE_PERMISSION_NAMES = ("write", "admin", "owner")
 _PAGE_SIZE, _POLL_PAGE_SIZE = 50, 10
 """Gitea has no ETags, and runs git for each pull request that it lists. So a poll first asks for a short page."""
 _LATEST_FIRST = {"sort": "recentupdate"}
-_VERDICTS = {
+_REVIEW_KINDS_BY_STATE = {
     "APPROVED": ReviewKind.APPROVED,
     "REQUEST_CHANGES": ReviewKind.CHANGES_REQUESTED,
     "COMMENT": ReviewKind.COMMENTED,
 }
-_ACTIONS_JOB = re.compile(r"/actions/runs/(\d+)/jobs/\d+$")
+_ACTIONS_JOB_URL_PATTERN = re.compile(r"/actions/runs/(\d+)/jobs/\d+$")
 _ACTIONS_STATES = {"Has been cancelled": ForgeCheckState.STOPPED, "Has been skipped": ForgeCheckState.NEUTRAL}
-_EDIT_TIME = re.compile(r'datetime="([^"]+)"')
+_EDIT_TIME_PATTERN = re.compile(r'datetime="([^"]+)"')
 
 
 class GiteaClient(GitHubStyleClient):
-    """A client for one repository at Gitea or Forgejo. ``Forge`` describes the methods."""
+    """Is the API client for one repository at Gitea or Forgejo. ``Forge`` describes the methods."""
 
     DRAFT_PREFIX, DRAFT_TITLE = "WIP: ", re.compile(r"^(?:(?:WIP:|\[WIP\])\s*)+", re.IGNORECASE)
 
     async def repository(self) -> ForgeRepository:
         item = await self._http.get("")
-        user = await self._http.get(self._http.api_url("/user"))
+        user = await self._http.get(self._http.build_api_url("/user"))
         return self._parse_repository(item, user.login, may_push=bool(item["permissions"]["push"]))
 
     async def _read_write_access(self, login: str) -> bool:
-        """Return whether a person may write to the repository.
+        """Return whether the person ``login`` may write to the repository.
 
-        Only admins may ask for another person's permission, and the response omits the rights of most teams. But
-        everybody can list the possible assignees of issues, which are the writers and the members of teams that may
-        read.
+        Only admins may ask Gitea for another person's permission, and its response omits the rights of most teams. So
+        this also checks the list of possible issue assignees, which everybody may read. That list includes members of
+        read-only teams besides the writers, so the person's teams are checked too.
         """
         with suppress(Forbidden):
             response = await self._http.get(f"/collaborators/{quote(login, safe='')}/permission")
-            if response["permission"].text in _WRITERS:
+            if response["permission"].text in _WRITE_PERMISSION_NAMES:
                 return True
         if login not in (each.login for each in (await self._http.get("/assignees")).objects):
             return False
@@ -78,26 +78,28 @@ class GiteaClient(GitHubStyleClient):
             teams = (await self._http.get("/teams")).objects
         except RequestRejected:  # the repository belongs to a person
             return True
-        writing = [each for each in teams if each["units_map"]["repo.code"].text in _WRITERS]
+        writing = [each for each in teams if each["units_map"]["repo.code"].text in _WRITE_PERMISSION_NAMES]
         return len(writing) == len(teams) or await self._is_in_any_team(writing, login)
 
     async def _is_in_any_team(self, teams: list[LenientJson], login: str) -> bool:
-        """Return whether a person is in one of these teams or owns the organization, as far as the token can see.
+        """Return whether the person ``login`` is in one of ``teams`` or owns the organization, as far as the token can
+        see.
 
-        The token sees only the members of its user's own teams, and the owners.
+        The token can see only the organization's owners, and the members of the teams to which the token's own user
+        belongs.
         """
         if login == (own := await self.repository()).user:
             return own.may_push
         name, organization = quote(login, safe=""), quote((await self._read_full_name()).partition("/")[0])
         for each in teams:
-            if await self._http.get_optional(self._http.api_url(f"/teams/{each['id'].number}/members/{name}")):
+            if await self._http.get_optional(self._http.build_api_url(f"/teams/{each['id'].number}/members/{name}")):
                 return True
         permissions = await self._http.get_optional(
-            self._http.api_url(f"/users/{name}/orgs/{organization}/permissions")
+            self._http.build_api_url(f"/users/{name}/orgs/{organization}/permissions")
         )
         return bool(permissions["is_owner"])
 
-    async def branch_rules(self, branch: str) -> BranchRules:
+    async def read_branch_rules(self, branch: str) -> BranchRules:
         """Read a branch's rules. Everybody sees the required checks, but only admins see the other rules."""
         try:
             item = await self._http.get(f"/branches/{quote(branch)}")
@@ -123,7 +125,7 @@ class GiteaClient(GitHubStyleClient):
             return
         owner = quote(self._address.path.partition("/")[0])
         with suppress(Forbidden, NotFound):  # the owner is a person, or the token may not read the organization
-            shared = await self._http.list_items(self._http.api_url(f"/orgs/{owner}/labels"))
+            shared = await self._http.list_items(self._http.build_api_url(f"/orgs/{owner}/labels"))
             if any(each["name"].text.lower() == name.lower() for each in shared):
                 return
         await self._http.write("POST", "/labels", name=name, description=description, color=f"#{LABEL_COLOR}")
@@ -135,9 +137,10 @@ class GiteaClient(GitHubStyleClient):
     # --- issues -------------------------------------------------------------------------------------------------------
 
     async def list_labelled_issues(self, label: str) -> list[ForgeIssue]:
-        """Return the open issues with this label.
+        """Return the open issues with ``label``.
 
-        Gitea allows several labels of one name, and its filter would then list only the issues that have all of them.
+        Gitea allows several labels of the same name, and its filter would then list only the issues that have all of
+        those labels. In that case the issues are filtered here instead.
         """
         names = await self._find_label_spellings(label)
         query = {"state": "open", "type": "issues"} | ({"labels": names[0]} if len(names) == 1 else {})
@@ -154,7 +157,7 @@ class GiteaClient(GitHubStyleClient):
     async def read_issue_conversation(self, number: int) -> ForgeConversation:
         timeline = await self._read_timeline(number)
         comments = (parse_comment(each) for each in timeline if each["type"].text == "comment")
-        return build_conversation(filter(None, map(_parse_event, timeline)), comments)
+        return build_conversation(filter(None, map(_parse_timeline_event, timeline)), comments)
 
     async def _read_timeline(self, number: int) -> list[LenientJson]:
         try:
@@ -164,10 +167,11 @@ class GiteaClient(GitHubStyleClient):
             raise
 
     async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
-        """Return whether the issue's title or text may have been edited since this time.
+        """Return whether the issue's title or text may have been edited at ``at_ms`` or later.
 
-        The timeline shows changes of the title, but not of the text. Those are in the history on the issue's web page,
-        which accepts no token. So in a private repository, any later change of the issue counts as a possible edit.
+        Gitea's timeline shows changes of the title, but not of the text. Text edits are in the history on the issue's
+        web page, which accepts no token. So in a private repository, any later change of the issue counts as a possible
+        edit.
         """
         renames = (each for each in await self._read_timeline(issue.number) if each["type"].text == "change_title")
         if any(is_same_second_or_later(each["created_at"].time_ms, at_ms) for each in renames):
@@ -175,7 +179,7 @@ class GiteaClient(GitHubStyleClient):
         page = f"/{quote(await self._read_full_name())}/issues/{issue.number}"
         history = await self._http.get_public(f"{page}/content-history/list")
         if isinstance(history.value, dict) and "results" in history.value:
-            edits = [_EDIT_TIME.findall(each["name"].text) or [""] for each in history["results"].objects]
+            edits = [_EDIT_TIME_PATTERN.findall(each["name"].text) or [""] for each in history["results"].objects]
             return any(is_same_second_or_later(LenientJson(each[-1]).time_ms, at_ms) for each in edits)
         item = await self._http.get(f"/issues/{issue.number}")
         return item["content_version"].value != 0 and not 0 < item["updated_at"].time_ms <= at_ms
@@ -205,9 +209,10 @@ class GiteaClient(GitHubStyleClient):
         return (await self._http.get("/pulls", state="all", **_LATEST_FIRST, limit=most)).objects
 
     async def find_pull(self, branch: str, base: str) -> ForgePull | None:
-        """Return the newest pull request between two branches.
+        """Return the newest pull request from ``branch`` into ``base``, or None.
 
-        Gitea's own lookup finds only the oldest one, and before version 1.22 none at all.
+        Gitea's own lookup finds only the oldest such pull request, and does not exist before version 1.22. So the list
+        of pull requests is searched too.
         """
         oldest = self._parse_pulls([await self._http.get_optional(f"/pulls/{quote(base, safe='')}/{quote(branch)}")])
         if not oldest:
@@ -220,7 +225,10 @@ class GiteaClient(GitHubStyleClient):
         return find_newest_pull(oldest, branch, base)
 
     def _parse_branch_name(self, side: LenientJson) -> str:
-        """Return the name of a pull request's head or base branch. ``ref`` loses it once the branch is deleted."""
+        """Return the name of a pull request's head or base branch.
+
+        Prefer the field ``label``, because ``ref`` no longer has the name once the branch is deleted.
+        """
         return side["label"].text or side["ref"].text
 
     async def read_pull_conversation(self, number: int) -> ForgeConversation:
@@ -229,7 +237,7 @@ class GiteaClient(GitHubStyleClient):
     async def reviews(self, number: int) -> ForgeReviews:
         verdicts, comments = [], list[ReviewComment]()
         for each in await self._http.list_items(f"/pulls/{number}/reviews"):
-            if (kind := _VERDICTS.get(each["state"].text)) is None:  # a draft, or a request for a review
+            if (kind := _REVIEW_KINDS_BY_STATE.get(each["state"].text)) is None:  # a draft, or a request for a review
                 continue
             review = ForgeReview(
                 id=f"review-{each['id'].number}",
@@ -248,9 +256,9 @@ class GiteaClient(GitHubStyleClient):
         return build_reviews(verdicts, comments)
 
     async def checks(self, commit: str) -> list[ForgeCheck]:
-        """Read a commit's checks.
+        """Read a commit's CI checks.
 
-        Correct Gitea Actions, which reports cancelled jobs as failed and skipped as passed.
+        Correct the states of Gitea Actions, which reports cancelled jobs as failed and skipped jobs as passed.
         """
         return [
             replace(
@@ -259,7 +267,7 @@ class GiteaClient(GitHubStyleClient):
                 workflow_run=int(job[1]),
                 started_ms=each.at_ms,  # a status does not say when its job began
             )
-            if (job := _ACTIONS_JOB.search(each.url or ""))
+            if (job := _ACTIONS_JOB_URL_PATTERN.search(each.url or ""))
             else each
             for each in await self._read_statuses(commit)
         ]
@@ -269,7 +277,7 @@ class GiteaClient(GitHubStyleClient):
 
         A status has only a link to its job's page, so the commit's jobs are searched for that link.
         """
-        if (page := _ACTIONS_JOB.search(check.url or "")) is None:
+        if (page := _ACTIONS_JOB_URL_PATTERN.search(check.url or "")) is None:
             return None
         commit = check.id.split("-")[1]
         with suppress(Forbidden, NotFound):  # only Gitea 1.25 and later list runs, and only for an owner
@@ -280,7 +288,7 @@ class GiteaClient(GitHubStyleClient):
         return None
 
 
-def _parse_event(item: LenientJson) -> ForgeEvent | None:
+def _parse_timeline_event(item: LenientJson) -> ForgeEvent | None:
     label = None
     match item["type"].text:
         case "label" if label := item["label"]["name"].text.lower():
@@ -295,10 +303,11 @@ def _parse_event(item: LenientJson) -> ForgeEvent | None:
 
 
 def _parse_review_comments(items: list[LenientJson], review: LenientJson) -> list[ReviewComment]:
-    """Parse the comments of one review.
+    """Parse the line comments of one Gitea review.
 
-    The comments on one line form a thread, of which only the first is marked as resolved. A later reply is filed under
-    the review that it answers, so it may have another author and no part in that review's verdict.
+    The comments on one line form a thread, and Gitea marks only the thread's first comment as resolved. Gitea files a
+    later reply under the review that it answers, so a reply may have another author and is not covered by that review's
+    verdict.
     """
 
     def position(item: LenientJson) -> tuple[str, int, int]:

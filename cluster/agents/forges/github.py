@@ -1,7 +1,7 @@
 """Implements the client for GitHub, including Enterprise Server and Enterprise Cloud: https://docs.github.com/rest
 
-Some things are only in its GraphQL API: when an issue's text was edited, which review threads are resolved, whether a
-protected branch requires signatures, and turning a request into a draft and back.
+It uses GitHub's GraphQL API for what the REST API lacks: when an issue's text was edited, which review threads are
+resolved, whether a protected branch requires signatures, and turning a pull request into a draft and back.
 """
 
 from __future__ import annotations
@@ -20,13 +20,14 @@ from cluster.agents.forges.base import (
     parse_item_number,
 )
 from cluster.agents.forges.documents import LenientJson
-from cluster.agents.forges.forge_type import ForgeType, RunProgram
+from cluster.agents.forges.forge_type import ForgeType, RunForgeProgram
 from cluster.agents.forges.github_checks import read_check_runs
 from cluster.agents.forges.github_style import GitHubStyleClient, extract_quoted_lines, parse_comment
 from cluster.agents.forges.http import HttpDialect, RequestRejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
 from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, UnreadableRules
 from cluster.agents.forges.policy.items import (
+    CommentRangeStart,
     ForgeCheck,
     ForgeConversation,
     ForgeEvent,
@@ -36,7 +37,6 @@ from cluster.agents.forges.policy.items import (
     ForgeRepository,
     ForgeReview,
     ForgeReviews,
-    RangeStart,
     ReviewComment,
     ReviewKind,
 )
@@ -45,7 +45,7 @@ from swoosh.state import ForgeKind
 
 API_VERSION = "2022-11-28"
 _LATEST_FIRST = {"sort": "updated", "direction": "desc"}
-_EVENTS = {
+_EVENT_KINDS_BY_NAME = {
     "labeled": ForgeEventKind.LABELLED,
     "unlabeled": ForgeEventKind.UNLABELLED,
     "closed": ForgeEventKind.CLOSED,
@@ -53,12 +53,12 @@ _EVENTS = {
     "added_to_merge_queue": ForgeEventKind.QUEUED,
     "removed_from_merge_queue": ForgeEventKind.DEQUEUED,
 }
-_VERDICTS = {
+_REVIEW_KINDS_BY_STATE = {
     "APPROVED": ReviewKind.APPROVED,
     "CHANGES_REQUESTED": ReviewKind.CHANGES_REQUESTED,
     "COMMENTED": ReviewKind.COMMENTED,
 }
-_EDITS = """
+_ISSUE_EDITS_QUERY = """
 query($owner: String!, $name: String!, $number: Int!) {
   repository(owner: $owner, name: $name) {
     issue(number: $number) {
@@ -67,7 +67,7 @@ query($owner: String!, $name: String!, $number: Int!) {
     }
   }
 }"""
-_THREADS = """
+_REVIEW_THREADS_QUERY = """
 query($owner: String!, $name: String!, $number: Int!) {
   repository(owner: $owner, name: $name) {
     pullRequest(number: $number) {
@@ -80,20 +80,20 @@ _RULES_WITHOUT_UNNAMED_CHECKS = {
     *("creation", "update", "deletion", "non_fast_forward"),
 }
 """Types of rules that are known to require no check beyond the named ones. With any other type, every check counts."""
-_PROTECTION = """
+_BRANCH_PROTECTION_QUERY = """
 query($owner: String!, $name: String!, $ref: String!) {
   repository(owner: $owner, name: $name) { ref(qualifiedName: $ref) { refUpdateRule { requiresSignatures } } }
 }"""
-_TO_DRAFT = """
+_CONVERT_TO_DRAFT_MUTATION = """
 mutation($id: ID!) { done: convertPullRequestToDraft(input: {pullRequestId: $id}) { pullRequest { id } } }"""
-_TO_READY = """
+_MARK_READY_MUTATION = """
 mutation($id: ID!) { done: markPullRequestReadyForReview(input: {pullRequestId: $id}) { pullRequest { id } } }"""
 _NO_DRAFTS, _NO_RULESETS = "Draft pull requests are not supported", "Upgrade to GitHub"
 """The errors that GitHub returns for a private repository whose plan lacks drafts or rulesets."""
 
 
 class GitHubClient(GitHubStyleClient):
-    """A client for one repository at GitHub. ``Forge`` describes the methods."""
+    """Is the API client for one repository at GitHub. ``Forge`` describes the methods."""
 
     DRAFT_PREFIX, DRAFT_TITLE = "[Draft] ", re.compile(r"^\[Draft\] ")  # only where the repository has no drafts
 
@@ -103,26 +103,26 @@ class GitHubClient(GitHubStyleClient):
         scopes = reply.headers.get("x-oauth-scopes")  # only classic and OAuth tokens have scopes
         if scopes and not {"repo", "public_repo"} & set(re.findall(r"[\w:]+", scopes)):
             raise Forbidden(f"The token for {self._http.name} may only read. Give it the scope repo.")
-        return self._parse_repository(item, user, may_push=bool(item["permissions"]["push"]) or _is_app(user))
+        return self._parse_repository(item, user, may_push=bool(item["permissions"]["push"]) or _is_app_login(user))
 
     async def _read_own_login(self) -> str:
         try:
-            return (await self._http.get(self._http.api_url("/user"))).login
+            return (await self._http.get(self._http.build_api_url("/user"))).login
         except Forbidden:  # the token of an app's installation, such as that of a workflow
             return (await self._run_graphql("query { viewer { login } }"))["viewer"].login
 
     async def _read_write_access(self, login: str) -> bool:
-        """Return whether a person or an app may write to the repository.
+        """Return whether the person or GitHub App ``login`` may write to the repository.
 
-        An app is never a collaborator. The app that owns the token counts as a writer, or SWOOSH would not recognize
-        its own comments.
+        An app is never listed as a collaborator. The app that owns the token counts as a writer, because SWOOSH would
+        otherwise not recognize its own comments.
         """
-        if _is_app(login):
+        if _is_app_login(login):
             return login == await self._read_own_login()
         response = await self._http.get(f"/collaborators/{quote(login, safe='')}/permission")
         return response["permission"].text in ("write", "admin")
 
-    async def branch_rules(self, branch: str) -> BranchRules:
+    async def read_branch_rules(self, branch: str) -> BranchRules:
         """Read a branch's rules, both from rulesets and from the older branch protection."""
         checks, is_signed, unread, has_other_rules = list[str](), False, None, False
         try:
@@ -134,7 +134,9 @@ class GitHubClient(GitHubStyleClient):
             if protection["required_status_checks"]["enforcement_level"].text != "off":
                 checks += protection["required_status_checks"]["contexts"].strings
             if protection["enabled"] and not is_signed:
-                rule = (await self._query_repository(_PROTECTION, ref=f"refs/heads/{branch}"))["ref"]["refUpdateRule"]
+                rule = (await self._query_repository(_BRANCH_PROTECTION_QUERY, ref=f"refs/heads/{branch}"))["ref"][
+                    "refUpdateRule"
+                ]
                 is_signed, unread = bool(rule["requiresSignatures"]), None if rule else UnreadableRules.SIGNATURES
         except NotFound:  # the branch does not exist yet
             pass
@@ -167,7 +169,7 @@ class GitHubClient(GitHubStyleClient):
 
     @property
     def _graphql_url(self) -> str:
-        return self._http.api_url("").removesuffix("/v3") + "/graphql"
+        return self._http.build_api_url("").removesuffix("/v3") + "/graphql"
 
     async def _run_graphql(self, query: str, **variables: object) -> LenientJson:
         """Run a GraphQL query, and return its data. An item that is missing or hidden from the token is null."""
@@ -204,14 +206,14 @@ class GitHubClient(GitHubStyleClient):
                 label=each["label"]["name"].text.lower() or None,
             )
             for each in timeline
-            if (kind := _EVENTS.get(each["event"].text))
+            if (kind := _EVENT_KINDS_BY_NAME.get(each["event"].text))
         )
         return build_conversation(
             events, (parse_comment(each) for each in timeline if each["event"].text == "commented")
         )
 
     async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
-        item = (await self._query_repository(_EDITS, number=issue.number))["issue"]
+        item = (await self._query_repository(_ISSUE_EDITS_QUERY, number=issue.number))["issue"]
         times = [each["createdAt"] for each in item["timelineItems"]["nodes"].objects]
         times += filter(None, [item["lastEditedAt"]])
         return not item or any(is_same_second_or_later(each.time_ms, at_ms) for each in times)
@@ -244,7 +246,10 @@ class GitHubClient(GitHubStyleClient):
         if self._is_draft(item) == is_draft:
             return
         if is_draft or item["draft"]:
-            query, variables = _TO_DRAFT if is_draft else _TO_READY, {"id": item["node_id"].text}
+            query, variables = (
+                _CONVERT_TO_DRAFT_MUTATION if is_draft else _MARK_READY_MUTATION,
+                {"id": item["node_id"].text},
+            )
             response = await self._http.write("POST", self._graphql_url, query=query, variables=variables)
             message = to_short_line(" ".join(each["message"].text for each in response["errors"].objects), 300)
             if not response["data"]["done"] and _NO_DRAFTS not in message:
@@ -270,7 +275,7 @@ class GitHubClient(GitHubStyleClient):
                 commit=each["commit_id"].commit,
             )
             for each in items
-            if (kind := _VERDICTS.get(each["state"].text))
+            if (kind := _REVIEW_KINDS_BY_STATE.get(each["state"].text))
         )
         by_id = {each["id"].number: each for each in items}
         lines = [
@@ -284,9 +289,9 @@ class GitHubClient(GitHubStyleClient):
     async def _read_resolved_threads(self, number: int) -> set[str]:
         """Return the id of the first comment in each resolved review thread of a pull request."""
         with suppress(Forbidden, NotFound):
-            threads = (await self._query_repository(_THREADS, number=number))["pullRequest"]["reviewThreads"][
-                "nodes"
-            ].objects
+            threads = (await self._query_repository(_REVIEW_THREADS_QUERY, number=number))["pullRequest"][
+                "reviewThreads"
+            ]["nodes"].objects
             firsts = (first for each in threads if each["isResolved"] for first in each["comments"]["nodes"].objects)
             return {str(first["fullDatabaseId"].value) for first in firsts}
         return set()
@@ -304,14 +309,15 @@ class GitHubClient(GitHubStyleClient):
         return None
 
 
-def _is_app(login: str) -> bool:
+def _is_app_login(login: str) -> bool:
     return login.endswith("[bot]")
 
 
 def _parse_review_comment(item: LenientJson, review: LenientJson, resolved: set[str]) -> ReviewComment:
-    """Parse a review comment.
+    """Parse a GitHub review comment on lines of a pull request.
 
-    Once its lines have changed, a comment has only their original numbers. Its diff hunk always has the original lines.
+    Once the commented lines have changed, GitHub gives only their original line numbers. The comment's diff hunk always
+    has the original lines.
     """
     is_on_file, thread = item["subject_type"].text == "file", str(item["in_reply_to_id"].number or item["id"].number)
     which = "" if item["line"] else "original_"
@@ -329,7 +335,7 @@ def _parse_review_comment(item: LenientJson, review: LenientJson, resolved: set[
         quote="" if is_on_file else extract_quoted_lines(item["diff_hunk"].text, count),
         removed=is_removed,
         is_resolved=thread in resolved,
-        start=RangeStart(first, starts_removed) if is_range else None,
+        start=CommentRangeStart(first, starts_removed) if is_range else None,
         thread=thread,
         edited_ms=item["updated_at"].time_ms,
         is_optional=review["state"].text in ("APPROVED", "DISMISSED"),
@@ -361,10 +367,10 @@ class GitHubType(ForgeType):
     program, program_variables = "gh", {"GH_NO_UPDATE_NOTIFIER": "1"}
     login_folders, login_variables = ("gh", "hub"), ("GH_CONFIG_DIR",)
 
-    def hosted_api_url(self, host: str) -> str:
+    def build_hosted_api_url(self, host: str) -> str:
         return f"https://api.{host}"
 
-    def host_of_api(self, api_host: str) -> str:
+    def get_token_host_for_api(self, api_host: str) -> str:
         is_cloud = api_host == "api.github.com" or api_host.endswith(".ghe.com")
         return api_host.removeprefix("api.") if is_cloud else api_host
 
@@ -372,10 +378,12 @@ class GitHubType(ForgeType):
         return "x-github-request-id" in headers or "x-github-enterprise-version" in headers
 
     def select_token_variables(self, host: str, named: str | None) -> tuple[tuple[str, ...], str | None]:
-        """Return the token variables for a host, and the host they are for. An Enterprise Server has its own."""
+        """Return the environment variables that may hold a token for ``host``, and the host that those variables
+        are meant for. GitHub Enterprise Server uses different variables than github.com.
+        """
         if host == self.public_host:
             return self.token_variables, host
         return self.token_variables if host.endswith(".ghe.com") else self.other_tokens, named
 
-    async def read_login_token(self, host: str, run: RunProgram) -> str | None:
+    async def read_login_token(self, host: str, run: RunForgeProgram) -> str | None:
         return await run("auth", "token", "--hostname", host) or None

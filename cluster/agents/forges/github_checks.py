@@ -14,7 +14,7 @@ from cluster.agents.forges.http import ForgeHttp
 from cluster.agents.forges.interface import Forbidden, NotFound
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, MayFail
 
-_CONCLUSIONS = {
+_CHECK_STATES_BY_CONCLUSION = {
     "": ForgeCheckState.PENDING,
     "success": ForgeCheckState.PASSED,
     "failure": ForgeCheckState.FAILED,
@@ -24,7 +24,7 @@ _CONCLUSIONS = {
 """A check run with any other conclusion is stopped."""
 _SETUP_STEP = 1
 """The number of a job's first step, in which GitHub prepares the runner."""
-_WITHOUT_JOBS = ("action_required", "startup_failure")
+_JOBLESS_WORKFLOW_CONCLUSIONS = ("action_required", "startup_failure")
 
 
 async def read_check_runs(http: ForgeHttp, commit: str) -> list[ForgeCheck]:
@@ -34,7 +34,7 @@ async def read_check_runs(http: ForgeHttp, commit: str) -> list[ForgeCheck]:
     except Forbidden:  # a fine-grained token cannot be given the permission Checks
         workflows = _select_latest_runs(await _read_workflow_runs(http, commit))
         jobs = [_parse_job(job, workflow) for workflow in workflows for job in await _read_jobs(http, workflow)]
-        return jobs + _checks_for_jobless_workflows(workflows)
+        return jobs + _build_jobless_workflow_checks(workflows)
     try:
         all_workflows = await _read_workflow_runs(http, commit)
     except (Forbidden, NotFound):  # Actions is turned off, or the token may not read it
@@ -58,7 +58,7 @@ async def read_check_runs(http: ForgeHttp, commit: str) -> list[ForgeCheck]:
             checks.append(_parse_check_run("job", run))
         elif workflow in workflows:
             checks.append(_parse_job(jobs_by_id.get(run["id"].number, run), workflow))
-    return checks + _checks_for_jobless_workflows(workflows)
+    return checks + _build_jobless_workflow_checks(workflows)
 
 
 async def _read_workflow_runs(http: ForgeHttp, commit: str) -> list[LenientJson]:
@@ -78,7 +78,10 @@ async def _read_jobs_if_allowed(http: ForgeHttp, workflow: LenientJson) -> list[
 
 
 def _select_latest_runs(workflows: list[LenientJson]) -> list[LenientJson]:
-    """Return the newest run of each workflow for each event. A run that was skipped entirely replaces no other."""
+    """Return the newest run of each workflow for each triggering event.
+
+    A run that was skipped entirely does not replace an earlier run that was not skipped.
+    """
     ranked = sorted(workflows, key=lambda each: (each["conclusion"].text != "skipped", each["id"].number))
     return list({(each["workflow_id"].number, each["event"].text): each for each in ranked}.values())
 
@@ -97,17 +100,21 @@ def _is_own_failed_step(step: LenientJson) -> bool:
     return step["conclusion"].text == "failure" and step["number"].number != _SETUP_STEP
 
 
-def _checks_for_jobless_workflows(workflows: list[LenientJson]) -> list[ForgeCheck]:
+def _build_jobless_workflow_checks(workflows: list[LenientJson]) -> list[ForgeCheck]:
     return [
         replace(_parse_check_run("workflow", each), at_ms=each["updated_at"].time_ms, is_workflow=True)
         for each in workflows
-        if each["conclusion"].text in _WITHOUT_JOBS
+        if each["conclusion"].text in _JOBLESS_WORKFLOW_CONCLUSIONS
     ]
 
 
 def _parse_check_run(kind: str, run: LenientJson) -> ForgeCheck:
-    """Parse a check run. The check run of a job has the same number as the job."""
-    output, state = run["output"], _CONCLUSIONS.get(run["conclusion"].text, ForgeCheckState.STOPPED)
+    """Parse a GitHub check run.
+
+    ``kind`` becomes the prefix of the check's id. The check run of a GitHub Actions job has the same number as that
+    job.
+    """
+    output, state = run["output"], _CHECK_STATES_BY_CONCLUSION.get(run["conclusion"].text, ForgeCheckState.STOPPED)
     return ForgeCheck(
         id=f"{kind}-{run['id'].number}",
         name=run["name"].text or kind,

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 
 from cluster.agents.forges.base import ForgeClient, parse_item_number
-from cluster.agents.forges.documents import GHOST, LenientJson
+from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.http import Query
 from cluster.agents.forges.interface import NotFound
 from cluster.agents.forges.policy.items import (
@@ -21,7 +21,7 @@ from cluster.agents.forges.policy.items import (
 from cluster.agents.forges.policy.job_logs import extract_failed_steps
 from swoosh.state import PullState
 
-_STATUSES = {
+_CHECK_STATES_BY_STATUS = {
     "success": ForgeCheckState.PASSED,
     "pending": ForgeCheckState.PENDING,
     "failure": ForgeCheckState.FAILED,
@@ -31,7 +31,7 @@ _STATUSES = {
 
 
 class GitHubStyleClient(ForgeClient):
-    """The base class of the clients for GitHub and Gitea."""
+    """Is the base class of the clients for GitHub and Gitea."""
 
     async def issue(self, number: int) -> ForgeIssue:
         issues = self._parse_issues([self._require_field(await self._http.get(f"/issues/{number}"), "number")])
@@ -75,9 +75,10 @@ class GitHubStyleClient(ForgeClient):
         return self._parse_pull(self._require_field(created, "number"))
 
     async def _list_pulls_since(self, since_ms: int, latest_first: Query) -> list[ForgePull]:
-        """Return the pull requests that were changed at this time or later.
+        """Return the pull requests that were changed at ``since_ms`` or later.
 
-        Neither forge can filter them by time, so pages are read until one has an older request.
+        Neither GitHub nor Gitea can filter pull requests by time, so pages are read, newest first, until a page has an
+        older pull request.
         """
         pulls: list[ForgePull] = []
         async for page in self._http.list_pages("/pulls", {"state": "all", **latest_first}):
@@ -88,11 +89,13 @@ class GitHubStyleClient(ForgeClient):
         return pulls
 
     def _filter_changed_since(self, items: Iterable[LenientJson], since_ms: int) -> list[LenientJson]:
-        """Return the items that may have been changed at this time or later, and those that have no timestamp."""
+        """Return the items that may have been changed at ``since_ms`` or later, and the items that have no
+        timestamp.
+        """
         return [each for each in items if not 0 < each["updated_at"].time_ms < self._earliest_timestamp_ms(since_ms)]
 
     def _format_since(self, since_ms: int) -> str:
-        """Return the value of the query parameter ``since``, in whole seconds."""
+        """Format ``since_ms`` as the timestamp for the query parameter ``since``, in whole seconds."""
         return (
             f"{datetime.fromtimestamp(math.ceil(self._earliest_timestamp_ms(since_ms) / 1000), UTC):%Y-%m-%dT%H:%M:%SZ}"
         )
@@ -152,15 +155,15 @@ class GitHubStyleClient(ForgeClient):
         return side["ref"].text
 
     async def _read_statuses(self, commit: str) -> list[ForgeCheck]:
-        """Read a commit's latest status for each context.
+        """Read the latest commit status of each CI context for ``commit``.
 
-        Gitea numbers statuses separately for each commit, so the ids include the commit.
+        Gitea numbers statuses separately for each commit, so the ids of the resulting checks include the commit.
         """
         return [
             ForgeCheck(
                 id=f"status-{commit}-{each['id'].number}",
                 name=each["context"].text or "status",
-                state=_STATUSES.get(each["state"].text or each["status"].text, ForgeCheckState.STOPPED),
+                state=_CHECK_STATES_BY_STATUS.get(each["state"].text or each["status"].text, ForgeCheckState.STOPPED),
                 at_ms=each["created_at"].time_ms,
                 summary=each["description"].text,
                 url=self._make_absolute_url(each["target_url"].text),
@@ -179,7 +182,7 @@ class GitHubStyleClient(ForgeClient):
 
 def parse_author(item: LenientJson) -> str:
     """Return the login of an item's author, or ``GHOST`` for an imported item, which Gitea credits to the importer."""
-    return GHOST if item["original_author"] else item["user"].login
+    return GHOST_LOGIN if item["original_author"] else item["user"].login
 
 
 def parse_comment(item: LenientJson) -> ForgeComment:

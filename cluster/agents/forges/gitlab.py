@@ -20,13 +20,14 @@ from cluster.agents.forges.base import (
     is_same_second_or_later,
     parse_item_number,
 )
-from cluster.agents.forges.documents import GHOST, LenientJson
-from cluster.agents.forges.forge_type import ForgeType, RunProgram
-from cluster.agents.forges.gitlab_checks import GitLabChecks
+from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
+from cluster.agents.forges.forge_type import ForgeType, RunForgeProgram
+from cluster.agents.forges.gitlab_checks import GitLabCheckReader
 from cluster.agents.forges.http import ForgeHttp, HttpDialect, Query, RequestRejected
 from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
 from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, UnreadableRules
 from cluster.agents.forges.policy.items import (
+    CommentRangeStart,
     ForgeCheck,
     ForgeComment,
     ForgeConversation,
@@ -37,7 +38,6 @@ from cluster.agents.forges.policy.items import (
     ForgeRepository,
     ForgeReview,
     ForgeReviews,
-    RangeStart,
     ReviewComment,
     ReviewKind,
 )
@@ -45,10 +45,10 @@ from cluster.agents.forges.policy.job_logs import extract_failed_script
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
 
-_DEVELOPER = 30
-_ADDRESSES = ("http_url_to_repo", "web_url", "ssh_url_to_repo")
+_DEVELOPER_ACCESS_LEVEL = 30
+_REPOSITORY_ADDRESS_FIELDS = ("http_url_to_repo", "web_url", "ssh_url_to_repo")
 _OLDEST_FIRST = {"order_by": "created_at", "sort": "asc"}
-_EVENTS = {
+_EVENT_KINDS_BY_ACTION = {
     "add": ForgeEventKind.LABELLED,
     "remove": ForgeEventKind.UNLABELLED,
     "closed": ForgeEventKind.CLOSED,
@@ -56,18 +56,21 @@ _EVENTS = {
 }
 _PULL_STATES = {"merged": PullState.MERGED, "closed": PullState.CLOSED}
 _VERDICT_NOTES = {ReviewKind.APPROVED: "approved this merge request", ReviewKind.CHANGES_REQUESTED: "requested changes"}
-_TRAIN_NOTE = re.compile(
+_MERGE_TRAIN_NOTE_PATTERN = re.compile(
     r"(?P<added>started a merge train|added this merge request to the merge train|enabled automatic add to merge train)"
     r"|(?:removed this merge request from the|aborted automatic add to) merge train"
     r"(?: because (?P<reason>.+?)\.?(?: \[Learn more\].*)?$)?",
     re.DOTALL,
 )
-_EDIT_NOTE = re.compile(r"changed (?:the )?(?:title|description)|marked the (?:checklist item|task)")
-"""Matches the system note for an edit. An edit that also ticks a checkbox gets only the note about the checkbox."""
+_EDIT_NOTE_PATTERN = re.compile(r"changed (?:the )?(?:title|description)|marked the (?:checklist item|task)")
+"""Matches GitLab's system note about an edit of an issue's title or text.
+
+It matches the note about a ticked checkbox too, because an edit that also ticks a checkbox gets only that note.
+"""
 
 
 class GitLabClient(ForgeClient):
-    """A client for one project at GitLab. ``Forge`` describes the methods."""
+    """Is the API client for one project at GitLab. ``Forge`` describes the methods."""
 
     HIDDEN_MS = 60_000  # a comment updates the time of its issue or merge request at most once a minute
     HIDDEN_STEP_MS = 10_000
@@ -75,35 +78,37 @@ class GitLabClient(ForgeClient):
 
     def __init__(self, address: ForgeAddress, http: ForgeHttp, clock: Clock) -> None:
         super().__init__(address, http, clock)
-        self._checks = GitLabChecks(address, http, clock)
+        self._checks = GitLabCheckReader(address, http, clock)
 
     async def repository(self) -> ForgeRepository:
         item = self._require_field(await self._http.get(""), "id")
-        user = (await self._http.get(self._http.api_url("/user"))).login
-        scopes = (await self._http.get_optional(self._http.api_url("/personal_access_tokens/self")))["scopes"].strings
+        user = (await self._http.get(self._http.build_api_url("/user"))).login
+        scopes = (await self._http.get_optional(self._http.build_api_url("/personal_access_tokens/self")))[
+            "scopes"
+        ].strings
         if "read_api" in scopes and "api" not in scopes:
             raise Forbidden(f"The token for {self._http.name} may only read. Give it the scope api.")
         return ForgeRepository(
             url=item["web_url"].text or self._address.url,
             default_branch=item["default_branch"].text,
             user=user,
-            may_push=await self.has_rights(user) and not item["archived"],
+            may_push=await self.has_write_access(user) and not item["archived"],
             has_issues=item["issues_access_level"].text != "disabled",
-            addresses=tuple(filter(None, (item[name].text for name in _ADDRESSES))),
+            addresses=tuple(filter(None, (item[name].text for name in _REPOSITORY_ADDRESS_FIELDS))),
         )
 
     async def _read_write_access(self, login: str) -> bool:
-        for user in (await self._http.get(self._http.api_url("/users"), username=login)).objects:
+        for user in (await self._http.get(self._http.build_api_url("/users"), username=login)).objects:
             if user.login.lower() == login.lower():
                 member = await self._http.get(f"/members/all/{user['id'].number}")
                 states = {member["state"].text, member["membership_state"].text}
-                return member["access_level"].number >= _DEVELOPER and states <= {"active", ""}
+                return member["access_level"].number >= _DEVELOPER_ACCESS_LEVEL and states <= {"active", ""}
         return False
 
-    async def branch_rules(self, branch: str) -> BranchRules:
-        """Read the push rule, which applies to all branches.
+    async def read_branch_rules(self, branch: str) -> BranchRules:
+        """Read whether GitLab requires signed commits, from the project's push rule, which applies to all branches.
 
-        Only paid editions have one, and only maintainers see it.
+        Only paid editions of GitLab have a push rule, and only maintainers may read it.
         """
         try:
             return BranchRules(
@@ -156,7 +161,8 @@ class GitLabClient(ForgeClient):
             )
             for name in ("label", "state")
             for each in await self._http.list_items(f"{item}/resource_{name}_events")
-            if (kind := _EVENTS.get(each["action"].text or each["state"].text)) and (name == "state" or each["label"])
+            if (kind := _EVENT_KINDS_BY_ACTION.get(each["action"].text or each["state"].text))
+            and (name == "state" or each["label"])
         ]
         comments = (
             ForgeComment(
@@ -212,7 +218,7 @@ class GitLabClient(ForgeClient):
 
     async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
         notes = await self._http.list_items(f"/issues/{issue.number}/notes", _OLDEST_FIRST)
-        edits = (each for each in notes if each["system"] and _EDIT_NOTE.search(each["body"].text))
+        edits = (each for each in notes if each["system"] and _EDIT_NOTE_PATTERN.search(each["body"].text))
         return any(is_same_second_or_later(each["created_at"].time_ms, at_ms) for each in edits)
 
     async def comment_on_issue(self, number: int, text: str) -> None:
@@ -291,8 +297,8 @@ class GitLabClient(ForgeClient):
     async def reviews(self, number: int) -> ForgeReviews:
         """Read the approvals and requests for changes of a merge request, and the comments on its lines.
 
-        GitLab lists only who approves or requests changes now. The latest system note about that gives the id and the
-        time. The summary of a review is an ordinary comment.
+        GitLab lists only who currently approves or requests changes. The id and time of each verdict come from the
+        latest system note about that verdict. The summary of a review appears as an ordinary comment.
         """
         item = f"/merge_requests/{number}"
         all_notes = await self._read_notes(item)
@@ -321,11 +327,14 @@ class GitLabClient(ForgeClient):
 
 def _parse_user(item: LenientJson, member: str = "author") -> str:
     """Return the login of an item's user, or ``GHOST`` for an imported item, which GitLab credits to the importer."""
-    return GHOST if item["imported"] else item[member].login
+    return GHOST_LOGIN if item["imported"] else item[member].login
 
 
 def _is_public_comment(note: LenientJson) -> bool:
-    """Return whether a person wrote a note for everybody. An agent might repeat an internal note in public."""
+    """Return whether ``note`` is a person's public comment, and not a system, internal or confidential note.
+
+    Internal notes are excluded because an agent might repeat them in public.
+    """
     return bool(note["id"].number) and not (note["system"] or note["internal"] or note["confidential"])
 
 
@@ -340,12 +349,13 @@ def _parse_review(number: int, kind: ReviewKind, reviewer: LenientJson, notes: l
 
 
 def _parse_review_comment(note: LenientJson, thread: str | None, approvals: list[LenientJson]) -> ReviewComment:
-    """Parse a note on a line.
+    """Parse a GitLab note on a line of a merge request as a review comment.
 
-    A note does not say which review it belongs to. It counts as optional if its author has approved afterwards.
+    A note does not say which review it belongs to. So the comment counts as optional if its author has approved the
+    merge request afterwards.
     """
     position, at_ms = note["position"], note["created_at"].time_ms
-    last, first = _parse_line(position), _parse_line(position["line_range"]["start"])
+    last, first = _parse_line_position(position), _parse_line_position(position["line_range"]["start"])
     return ReviewComment(
         id=f"comment-{note['id'].number}",
         by=_parse_user(note),
@@ -364,14 +374,14 @@ def _parse_review_comment(note: LenientJson, thread: str | None, approvals: list
     )
 
 
-def _parse_line(position: LenientJson) -> RangeStart:
+def _parse_line_position(position: LenientJson) -> CommentRangeStart:
     new_line, old_line = position["new_line"].number, position["old_line"].number
-    return RangeStart(new_line or old_line, removed=bool(old_line and not new_line))
+    return CommentRangeStart(new_line or old_line, removed=bool(old_line and not new_line))
 
 
 def _parse_merge_train_event(note: LenientJson) -> ForgeEvent | None:
     """Return the event if a system note says that a merge request joined or left a merge train."""
-    match = _TRAIN_NOTE.match(note["body"].text) if note["system"] else None
+    match = _MERGE_TRAIN_NOTE_PATTERN.match(note["body"].text) if note["system"] else None
     if match is None:
         return None
     kind = ForgeEventKind.QUEUED if match["added"] else ForgeEventKind.DEQUEUED
@@ -380,7 +390,7 @@ def _parse_merge_train_event(note: LenientJson) -> ForgeEvent | None:
     )
 
 
-def _authorization_headers(token: str) -> dict[str, str]:
+def _build_authorization_headers(token: str) -> dict[str, str]:
     is_oauth = re.fullmatch("[0-9a-f]{64}", token)  # as after `glab auth login` in a browser
     return {"Authorization": f"Bearer {token}"} if is_oauth else {"PRIVATE-TOKEN": token}
 
@@ -392,7 +402,7 @@ class GitLabType(ForgeType):
     dialect = HttpDialect(
         name="GitLab",
         rights="the scope api and at least the role Developer",
-        authorization=_authorization_headers,
+        authorization=_build_authorization_headers,
         page_size=("per_page", 100),
     )
     api_path, has_subgroups = "/api/v4", True
@@ -404,18 +414,18 @@ class GitLabType(ForgeType):
     program, program_variables = "glab", {"GLAB_CHECK_UPDATE": "false"}
     login_folders, login_variables = ("glab-cli",), ("GLAB_CONFIG_DIR",)
 
-    def repository_path(self, path: str) -> str:
+    def build_repository_api_path(self, path: str) -> str:
         return f"/projects/{quote(path, safe='')}"
 
     def matches_probe_response(self, headers: Mapping[str, str], body: LenientJson) -> bool:
         return body["message"].text == "401 Unauthorized" or bool(body["revision"])
 
-    async def read_login_token(self, host: str, run: RunProgram) -> str | None:
-        """Return the token with which glab is logged in at a host.
+    async def read_login_token(self, host: str, run: RunForgeProgram) -> str | None:
+        """Return the token with which the `glab` client is logged in at ``host``, or None.
 
-        For a host that it does not know, glab prints its global token, which is meant for its default host and so is
-        not used. The token of a login in the browser expires after two hours, and glab renews it only when it calls the
-        API.
+        For an unknown host, `glab` prints its global token. That token is meant for its default host, and so is not
+        used. A token from a browser login expires after two hours, and `glab` renews it only when calling the API, so
+        such a call is made first.
         """
         if await run("config", "get", "is_oauth2", "--host", host) == "true":
             await run("auth", "status", "--hostname", host)

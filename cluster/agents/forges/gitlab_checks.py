@@ -6,14 +6,14 @@ import math
 from contextlib import suppress
 from urllib.parse import quote
 
-from cluster.agents.forges.base import RIGHTS_SECONDS
+from cluster.agents.forges.base import WRITE_ACCESS_CACHE_SECONDS
 from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.http import ForgeHttp
 from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, MayFail
 from cluster.runtime.clock import Clock
 
-_STATES = {
+_CHECK_STATES_BY_STATUS = {
     "success": ForgeCheckState.PASSED,
     "failed": ForgeCheckState.FAILED,
     "skipped": ForgeCheckState.NEUTRAL,
@@ -25,8 +25,8 @@ _SCRIPT_FAILURE = "script_failure"
 _CACHED_REASONS_MAX = 4_096
 
 
-class GitLabChecks:
-    """Reads the checks of one project's commits."""
+class GitLabCheckReader:
+    """Reads the CI checks of the commits of one GitLab project."""
 
     def __init__(self, address: ForgeAddress, http: ForgeHttp, clock: Clock) -> None:
         self._address, self._http, self._clock = address, http, clock
@@ -35,7 +35,10 @@ class GitLabChecks:
         self._failure_reasons: dict[int, str] = {}
 
     async def read_checks(self, commit: str) -> list[ForgeCheck]:
-        """Read a commit's statuses, which include the jobs of its pipelines. Keep only the newest of each name."""
+        """Read a commit's statuses, which include the jobs of its pipelines.
+
+        If several statuses have the same name, keep only the newest.
+        """
         statuses, commits = [], [commit, *await self._find_merged_result_commit(commit)]
         for tested in commits:
             with suppress(NotFound):
@@ -65,10 +68,13 @@ class GitLabChecks:
         ]
 
     async def _find_merged_result_commit(self, commit: str) -> list[str]:
-        """Return the trial merge of this commit on which a merge request's latest pipeline has run, if there is one."""
+        """Find the trial merge of ``commit`` on which its merge request's latest pipeline has run.
+
+        Return a list with that merge commit, or an empty list if there is no such merge.
+        """
         if self._merged_results[1] <= self._clock.monotonic():
             is_enabled = bool((await self._http.get(""))["merge_pipelines_enabled"])
-            self._merged_results = (is_enabled, self._clock.monotonic() + RIGHTS_SECONDS)
+            self._merged_results = (is_enabled, self._clock.monotonic() + WRITE_ACCESS_CACHE_SECONDS)
         if not self._merged_results[0]:
             return []
         for pull in (await self._http.get_optional(f"/repository/commits/{commit}/merge_requests")).objects:
@@ -80,7 +86,7 @@ class GitLabChecks:
         return []
 
     async def _parse_status(self, status: LenientJson) -> ForgeCheck:
-        state, number = _STATES.get(status["status"].text, ForgeCheckState.PENDING), status["id"].number
+        state, number = _CHECK_STATES_BY_STATUS.get(status["status"].text, ForgeCheckState.PENDING), status["id"].number
         may_fail = MayFail.YES if status["allow_failure"] else MayFail.NO
         summary = status["description"].text
         if (state, may_fail) == (ForgeCheckState.FAILED, MayFail.NO):

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from urllib.parse import parse_qsl, urlencode, urljoin, urlsplit
 
 from cluster.agents.forges.backoff import (
-    THROTTLED_SECONDS,
+    THROTTLED_PAUSE_SECONDS,
     ForgeBackoff,
     is_rate_limit_exhausted,
     is_throttled,
@@ -32,15 +32,21 @@ from swoosh.client.transport import HttpReply
 
 CACHE_BYTES_MAX, CACHE_ENTRIES_MAX = 32 << 20, 4_096
 PAGES_MAX = 1_000
-LOG_BYTES = 16 << 20
+LOG_DOWNLOAD_BYTES_MAX = 16 << 20
 SERVER_ERRORS_MAX = 5
-"""A single HTTP 500 may be caused by one item. After this many in a row, the forge counts as down."""
-HEADERS = {"Accept": "application/json", "User-Agent": "swoosh"}
+"""Is the number of consecutive HTTP 5xx responses after which the forge counts as down.
+
+A single HTTP 500 may be caused by just one broken item.
+"""
+DEFAULT_REQUEST_HEADERS = {"Accept": "application/json", "User-Agent": "swoosh"}
 _REDIRECTS, _REDIRECTS_MAX = (301, 302, 303, 307, 308), 3
-_NEXT_PAGE = re.compile(r'<([^>]*)>\s*;\s*rel="?next\b')
+_NEXT_PAGE_LINK_PATTERN = re.compile(r'<([^>]*)>\s*;\s*rel="?next\b')
 
 TokenSource = Callable[[], Awaitable[str]]
-"""A function that returns the current token. It is called before the first request, and whenever that is refused."""
+"""Is the type of a function that returns the forge's current token.
+
+The function is called before the first request, and whenever the forge refuses the token.
+"""
 Query = Mapping[str, str | int]
 
 
@@ -70,7 +76,10 @@ class HttpDialect:
 
 
 class ResponseCache:
-    """Caches the latest response with an ETag for each URL, and evicts the least recently used ones."""
+    """Caches the latest response with an ETag for each URL.
+
+    When the cache is full, it evicts the least recently used responses.
+    """
 
     def __init__(self) -> None:
         self._replies: OrderedDict[str, HttpReply] = OrderedDict()
@@ -119,8 +128,8 @@ class ForgeHttp:
         self.name = f"{dialect.name} at {address.host}"
         self.now_ms, self.has_moved = 0, False
 
-    def api_url(self, path: str) -> str:
-        """Return the full URL of an API path that is not below the repository."""
+    def build_api_url(self, path: str) -> str:
+        """Return the full URL of an API ``path`` that does not belong to the repository, such as ``/user``."""
         return self._address.api + path
 
     async def get(self, path: str, **query: str | int) -> LenientJson:
@@ -146,9 +155,11 @@ class ForgeHttp:
     async def list_pages(
         self, path: str, query: Query | None = None, *, member: str | None = None
     ) -> AsyncIterator[list[LenientJson]]:
-        """Yield the pages of a list, with each item only once. If a page is an object, ``member`` has its items.
+        """Yield the pages of a list from the forge's API, without repeating an item.
 
-        The first request has no page number, because Gitea then sends some lists complete.
+        If a page is a JSON object, its field ``member`` holds the items.
+
+        The first request has no page number, because Gitea then sends some lists in full.
         """
         size_name, size = self._dialect.page_size
         parameters: dict[str, str | int] = {size_name: size, **(query or {})}
@@ -157,12 +168,12 @@ class ForgeHttp:
             reply = await self.request("GET", path, parameters)
             document = LenientJson.parse(reply.body)
             if member is None and not isinstance(document.value, list) and reply.body.strip() != b"null":
-                raise self._wrong_api_error()
+                raise self._build_wrong_api_error()
             page = (document[member] if member else document).objects
-            new = {key: item for item in page if (key := _item_key(item)) not in item_keys}
+            new = {key: item for item in page if (key := _build_item_key(item)) not in item_keys}
             item_keys.update(new)
             yield list(new.values())
-            if link := _NEXT_PAGE.search(reply.headers.get("link", "")):
+            if link := _NEXT_PAGE_LINK_PATTERN.search(reply.headers.get("link", "")):
                 parameters = dict(parse_qsl(link[1].partition("?")[2]))
             elif new and self._may_have_next_page(path, reply, len(page), len(item_keys)):
                 parameters = {**parameters, "page": number + 1}
@@ -180,13 +191,15 @@ class ForgeHttp:
         return "link" not in reply.headers and not (total.isdecimal() and so_far >= int(total))
 
     async def download_log(self, path: str) -> str | None:
-        """Download a job's log, or the end of a huge one. It may be stored on another host.
+        """Download a CI job's log, or only the end of a huge log. The log may be stored on another host.
 
-        Return None if it is gone, forbidden or too slow to download.
+        Return None if the log is gone, forbidden or too slow to download.
         """
-        url = self._url(path)
+        url = self._build_request_url(path)
         try:
-            reply = await self._send_with_token(ForgeRequest("GET", url, {"Accept": "*/*"}, tail_bytes=LOG_BYTES))
+            reply = await self._send_with_token(
+                ForgeRequest("GET", url, {"Accept": "*/*"}, tail_bytes=LOG_DOWNLOAD_BYTES_MAX)
+            )
             self._update_backoff(reply)
             for _ in range(_REDIRECTS_MAX):
                 if reply.status not in _REDIRECTS:
@@ -194,11 +207,13 @@ class ForgeHttp:
                 url = urljoin(url, reply.headers.get("location", ""))
                 if urlsplit(url).scheme not in ("https", urlsplit(self._address.api).scheme):
                     return None
-                reply = await self._send(ForgeRequest("GET", url, {"User-Agent": "swoosh"}, tail_bytes=LOG_BYTES))
+                reply = await self._send(
+                    ForgeRequest("GET", url, {"User-Agent": "swoosh"}, tail_bytes=LOG_DOWNLOAD_BYTES_MAX)
+                )
         except (NoResponse, ValueError):
             return None
         text = reply.body.decode(errors="replace")
-        whole_lines = text.partition("\n")[2] if len(reply.body) >= LOG_BYTES else text
+        whole_lines = text.partition("\n")[2] if len(reply.body) >= LOG_DOWNLOAD_BYTES_MAX else text
         return whole_lines if reply.status == 200 else None
 
     async def get_public(self, path: str) -> LenientJson:
@@ -211,37 +226,37 @@ class ForgeHttp:
             return LenientJson()
         self._backoff.raise_if_paused()
         try:
-            reply = await self._send(ForgeRequest("GET", self._address.site + path, HEADERS))
+            reply = await self._send(ForgeRequest("GET", self._address.site + path, DEFAULT_REQUEST_HEADERS))
         except NoResponse as error:
             raise self._pause_after_no_response(error) from None
         if reply.status == 429 or reply.status >= 500:
             self._update_backoff(reply)
-            raise self._make_error(f"GET {path}", reply)
+            raise self._build_error_from_response(f"GET {path}", reply)
         return LenientJson.parse(reply.body) if reply.status == 200 else LenientJson()
 
     async def get_optional(self, path: str) -> LenientJson:
         """Send a GET request, and return its JSON body, or null if the item is missing or hidden from the token."""
-        reply = await self._send_with_cache("GET", self._url(path))
+        reply = await self._send_with_cache("GET", self._build_request_url(path))
         if reply.status in _REDIRECTS:
             await self._follow_repository_move()
-            reply = await self._send_with_cache("GET", self._url(path))
+            reply = await self._send_with_cache("GET", self._build_request_url(path))
         if reply.status >= 500:
-            raise self._make_error(f"GET {urlsplit(self._url(path)).path}", reply)
+            raise self._build_error_from_response(f"GET {urlsplit(self._build_request_url(path)).path}", reply)
         return LenientJson.parse(reply.body) if reply.status in (200, 304) else LenientJson()
 
     async def request(self, method: str, path: str, query: Query | None = None, body: object = None) -> HttpReply:
         """Send a request, and return the response or raise ``ForgeError``. A 304 response gets the cached body."""
-        url = self._url(path, query)
+        url = self._build_request_url(path, query)
         reply = await self._send_with_cache(method, url, body)
         if reply.status in (*_REDIRECTS, 404, 410):
             await self._follow_repository_move()
-            if self._url(path, query) != url:
-                reply = await self._send_with_cache(method, self._url(path, query), body)
+            if self._build_request_url(path, query) != url:
+                reply = await self._send_with_cache(method, self._build_request_url(path, query), body)
         if reply.status < 300 or reply.status == 304:
             return reply
-        raise self._make_error(f"{method} {urlsplit(url).path}", reply)
+        raise self._build_error_from_response(f"{method} {urlsplit(url).path}", reply)
 
-    def _url(self, path: str, query: Query | None = None) -> str:
+    def _build_request_url(self, path: str, query: Query | None = None) -> str:
         return (path if path.startswith("http") else self._root + path) + (f"?{urlencode(query)}" if query else "")
 
     async def _follow_repository_move(self) -> None:
@@ -260,12 +275,13 @@ class ForgeHttp:
             moved = f"{api.scheme}://{api.netloc}{location}" if location.startswith("/") else location
             if not moved.startswith(f"{self._address.api}/"):
                 raise ForgeError(
-                    f"{self.name} redirects to {self._sanitize(moved.partition('?')[0])}, where SWOOSH does not send "
+                    f"{self.name} redirects to {self._shorten_and_redact_token(moved.partition('?')[0])}, "
+                    "where SWOOSH does not send "
                     "the token. If the repository has moved, correct the remote or --forge-api."
                 )
             self._root, self.has_moved = moved.partition("?")[0].rstrip("/"), True
         elif reply.status >= 400:
-            raise self._make_error(f"GET {urlsplit(self._root).path}", reply)
+            raise self._build_error_from_response(f"GET {urlsplit(self._root).path}", reply)
 
     async def _send_with_cache(self, method: str, url: str, body: object = None) -> HttpReply:
         """Send a request, conditionally if its response is cached. Raise ``ForgeUnusable`` if the forge is unusable."""
@@ -283,13 +299,16 @@ class ForgeHttp:
             self._cache.put(url, cached)
             return HttpReply(304, {**cached.headers, **reply.headers}, cached.body)
         if reply.status == 200 and reply.body.lstrip().startswith(b"<"):
-            raise self._wrong_api_error()
+            raise self._build_wrong_api_error()
         if method == "GET":
             self._cache.put(url, reply)
         return reply
 
     async def _send_with_token(self, request: ForgeRequest) -> HttpReply:
-        """Send a request with the token. If the token is refused and there is a new one, send it once more."""
+        """Send a request with the token.
+
+        If the forge refuses the token and a renewed token is available, send the request once more.
+        """
         self._backoff.raise_if_paused()
         token = self._token or await self._renew_token()
         reply = await self._send(self._add_token(request, token))
@@ -298,68 +317,75 @@ class ForgeHttp:
         return reply
 
     def _add_token(self, request: ForgeRequest, token: str) -> ForgeRequest:
-        headers = {**HEADERS, **self._dialect.headers, **request.headers, **self._dialect.authorization(token)}
+        headers = {
+            **DEFAULT_REQUEST_HEADERS,
+            **self._dialect.headers,
+            **request.headers,
+            **self._dialect.authorization(token),
+        }
         return ForgeRequest(request.method, request.url, headers, request.body, request.tail_bytes)
 
     async def _renew_token(self) -> str:
         token = (await self._find_token()).strip()
         if not (token and token.isascii() and token.isprintable()):
             text = f"The token for {self.name} is empty or has characters that no token has. Copy it again."
-            raise self._backoff.pause(text, self._backoff.count_failure(), TokenRefused)
+            raise self._backoff.pause(text, self._backoff.record_failure_and_get_pause(), TokenRefused)
         self._token = token
         return token
 
     def _update_backoff(self, reply: HttpReply) -> None:
-        """Start a pause if the response calls for one.
+        """Pause further requests if ``reply`` shows that the forge is down, throttles requests or refuses the token.
 
-        Raise ``ForgeUnusable`` if the forge has not handled the request, because it is down, throttles or refuses the
-        token.
+        Raise ``ForgeUnusable`` if the forge has not handled this request for one of those reasons.
         """
         self.now_ms = read_response_time_ms(reply) or self._clock.wall_us() // 1000
         self._server_errors = self._server_errors + 1 if reply.status >= 500 else 0
         retry_delay = read_retry_delay(reply, self.now_ms)
         if is_throttled(reply):
             raise self._backoff.pause(
-                self._throttled_message(), retry_delay or self._backoff.count_failure(THROTTLED_SECONDS)
+                self._format_throttled_message(),
+                retry_delay or self._backoff.record_failure_and_get_pause(THROTTLED_PAUSE_SECONDS),
             )
         if reply.status == 401:
             text = (
                 f"{self.name} does not accept the token: it is wrong, has expired or was revoked. "
                 f"Make a new one with {self._dialect.rights}."
             )
-            raise self._backoff.pause(text, self._backoff.count_failure(), TokenRefused)
+            raise self._backoff.pause(text, self._backoff.record_failure_and_get_pause(), TokenRefused)
         if reply.status == 407:
             text = f"{self.name} cannot be reached: the proxy wants a password. Put it into HTTP_PROXY."
-            raise self._backoff.pause(text, self._backoff.count_failure())
+            raise self._backoff.pause(text, self._backoff.record_failure_and_get_pause())
         if reply.status > 501 or self._server_errors >= SERVER_ERRORS_MAX:
             text = f"{self.name} is down (HTTP {reply.status}). Check the forge's status."
-            raise self._backoff.pause(text, max(retry_delay, self._backoff.count_failure()))
+            raise self._backoff.pause(text, max(retry_delay, self._backoff.record_failure_and_get_pause()))
         self._backoff.reset_failures()
         if is_rate_limit_exhausted(reply):
-            self._backoff.pause(self._throttled_message(), retry_delay or THROTTLED_SECONDS[0])
+            self._backoff.pause(self._format_throttled_message(), retry_delay or THROTTLED_PAUSE_SECONDS[0])
 
     def _pause_after_no_response(self, error: NoResponse) -> ForgeError:
-        return self._backoff.pause(f"{self.name} {error}", self._backoff.count_failure())
+        return self._backoff.pause(f"{self.name} {error}", self._backoff.record_failure_and_get_pause())
 
-    def _throttled_message(self) -> str:
+    def _format_throttled_message(self) -> str:
         return (
             f"{self.name} limits the token's requests, so none is sent for as long as it asks. "
             "If this happens often, use a token of an account that other programs do not use."
         )
 
-    def _wrong_api_error(self) -> ForgeError:
+    def _build_wrong_api_error(self) -> ForgeError:
         return ForgeError(
             f"{self._address.api} does not answer as the API of {self._dialect.name} does. "
             "Give the API's address with --forge-api, and check whether a proxy asks you to sign in."
         )
 
-    def _make_error(self, request: str, reply: HttpReply) -> ForgeError:
+    def _build_error_from_response(self, request: str, reply: HttpReply) -> ForgeError:
         body = LenientJson.parse(reply.body)
         parts = [body[name].value for name in ("message", "errors", "error_description", "error") if body[name]]
-        message = self._sanitize(" ".join(each if isinstance(each, str) else json.dumps(each) for each in parts))
+        message = self._shorten_and_redact_token(
+            " ".join(each if isinstance(each, str) else json.dumps(each) for each in parts)
+        )
         status = f"HTTP {reply.status}: {message}" if message else f"HTTP {reply.status}"
         if reply.status == 403:
-            named = self._sanitize(reply.headers.get("x-accepted-github-permissions", ""))
+            named = self._shorten_and_redact_token(reply.headers.get("x-accepted-github-permissions", ""))
             needed = f"the permission {named}" if named else self._dialect.rights
             return Forbidden(f"{self.name} does not allow the token {request} ({status}). Give the token {needed}.")
         if reply.status == 404 and request.endswith(("/pulls", "/issues")):
@@ -375,15 +401,15 @@ class ForgeHttp:
             )
         return RequestRejected(f"{self.name} refuses {request} ({status}).")
 
-    def _sanitize(self, text: str) -> str:
+    def _shorten_and_redact_token(self, text: str) -> str:
         """Shorten a text from the forge for a message, and remove the token, which some forges quote."""
         return to_short_line(text.replace(self._token, "[token]") if self._token else text, 300)
 
 
-def _item_key(item: LenientJson) -> str:
-    """Return a key that distinguishes the items of a list.
+def _build_item_key(item: LenientJson) -> str:
+    """Return a key that distinguishes the items of a list from the forge.
 
-    In GitHub's timelines, ids are unique only per event kind.
+    The key includes the kind of event, because the ids in GitHub's timelines are unique only within one kind.
     """
     number = item["id"].number or item["number"].number
     return f"{item['event'].text} {number}" if number else repr(item.value)

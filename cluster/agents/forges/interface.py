@@ -21,7 +21,10 @@ TITLE_CHARS_MAX = 255
 
 
 class ForgeError(OSError):
-    """A request to the forge has failed, although others may still succeed. The message says why, and what to do."""
+    """Reports that a request to the forge has failed, although other requests may still succeed.
+
+    The message says why, and what to do.
+    """
 
 
 class NotFound(ForgeError):
@@ -49,10 +52,10 @@ class TokenRefused(ForgeUnusable):
 
 @dataclass(frozen=True, slots=True)
 class ForgeAddress:
-    """The location of a repository at a forge.
+    """Holds the location of a repository at a forge.
 
-    ``path`` names the repository, such as ``team/atlas``. ``site`` is the URL of the forge's pages, and ``api`` that of
-    its API.
+    ``path`` names the repository, such as ``team/atlas``. ``site`` is the URL of the forge's web pages, and ``api`` is
+    the URL of its API.
     """
 
     kind: ForgeKind
@@ -62,25 +65,25 @@ class ForgeAddress:
 
     @property
     def host(self) -> str:
-        """The forge's host, with its port if that is not the usual one."""
+        """Return the forge's host name, with the port if that is not the default port."""
         return urlsplit(self.site).netloc
 
     @property
     def origin(self) -> str:
-        """The scheme and host of the forge's pages, without a path."""
+        """Return the scheme and host of the forge's web pages, without a path."""
         return f"{urlsplit(self.site).scheme}://{self.host}"
 
     @property
     def url(self) -> str:
-        """The URL of the repository's web page."""
+        """Return the URL of the repository's web page."""
         return f"{self.site}/{self.path}"
 
 
 class Forge(Protocol):
-    """A client for one repository at a forge.
+    """Is the interface of a client for one repository at a forge.
 
     Every method may raise ``ForgeError``. Lists are complete, however many pages they have, but omit items that cannot
-    be read. Reads are conditional where the forge supports that.
+    be read. Reads use conditional requests where the forge supports them.
 
     To poll for changes, pass the greatest ``updated_ms`` so far to ``list_changed_issues`` or ``list_changed_pulls``,
     and read an item's conversation again whenever its ``updated_ms`` changes. An item that has stopped changing is not
@@ -89,19 +92,22 @@ class Forge(Protocol):
 
     @property
     def kind(self) -> ForgeKind:
-        """The kind of forge, such as GitHub or GitLab."""
+        """Return the kind of forge, such as GitHub or GitLab."""
         ...
 
     async def repository(self) -> ForgeRepository:
         """Read the repository's details, and the token's rights in it."""
         ...
 
-    async def has_rights(self, login: str) -> bool:
-        """Return whether this person may write to the repository. The result is cached for some minutes."""
+    async def has_write_access(self, login: str) -> bool:
+        """Return whether the person ``login`` may write to the repository. The result is cached for some minutes."""
         ...
 
-    async def branch_rules(self, branch: str) -> BranchRules:
-        """Read the rules for merging a pull request into this branch. Rules hidden from the token raise no error."""
+    async def read_branch_rules(self, branch: str) -> BranchRules:
+        """Read the rules for merging a pull request into ``branch``.
+
+        If the token may not read some rules, the result says so, and no error is raised.
+        """
         ...
 
     async def ensure_label(self, name: str, description: str) -> None:
@@ -115,7 +121,7 @@ class Forge(Protocol):
         ...
 
     async def list_changed_issues(self, since_ms: int) -> list[ForgeIssue]:
-        """Return the issues, open or closed, that were changed or commented on at this time or later."""
+        """Return the issues, open or closed, that were changed or commented on at ``since_ms`` or later."""
         ...
 
     async def issue(self, number: int) -> ForgeIssue:
@@ -127,9 +133,9 @@ class Forge(Protocol):
         ...
 
     async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
-        """Return whether the issue's title or text may have been edited after this time, or in the same second.
+        """Return whether the issue's title or text may have been edited after ``at_ms``, or in the same second.
 
-        Return True if the forge cannot show that they were not.
+        Return True if the forge cannot rule out such an edit.
         """
         ...
 
@@ -152,7 +158,9 @@ class Forge(Protocol):
         ...
 
     async def list_changed_pulls(self, since_ms: int) -> list[ForgePull]:
-        """Return the pull requests in any state that were changed, reviewed or commented on at this time or later."""
+        """Return the pull requests in any state that were changed, reviewed or commented on at ``since_ms`` or
+        later.
+        """
         ...
 
     async def pull(self, number: int) -> ForgePull:
@@ -164,13 +172,16 @@ class Forge(Protocol):
         ...
 
     async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> ForgePull:
-        """Open a pull request. If one is already open for these branches, return that one unchanged."""
+        """Open a pull request from ``branch`` into ``base``.
+
+        If such a pull request is already open, return it unchanged.
+        """
         ...
 
     async def set_draft(self, number: int, *, is_draft: bool) -> None:
-        """Mark a pull request as a draft or as ready for review, unless it already is.
+        """Mark a pull request as a draft or as ready for review, unless it is already in that state.
 
-        At GitLab and Gitea this changes the start of its title, as it does in a GitHub repository without drafts.
+        At GitLab and Gitea, and in a GitHub repository without drafts, this adds or removes a prefix of the title.
         """
         ...
 
@@ -199,8 +210,8 @@ class Forge(Protocol):
         ...
 
     async def read_check_log(self, check: ForgeCheck) -> str | None:
-        """Return the part of a check's log that shows its error, if the forge itself has the log.
+        """Return the part of a CI check's log that shows its error, or None if the forge itself does not store the log.
 
-        A URL that a check names is never fetched.
+        The URL that the check links to is never fetched.
         """
         ...

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from cluster.agents.forges import transport
-from cluster.agents.forges.address import derive_forge_address, parse_remote
+from cluster.agents.forges.address import derive_forge_address, parse_remote_url
 from cluster.agents.forges.backoff import BACKOFF_SECONDS
 from cluster.agents.forges.documents import LenientJson
-from cluster.agents.forges.http import HEADERS
+from cluster.agents.forges.http import DEFAULT_REQUEST_HEADERS
 from cluster.agents.forges.interface import ForgeAddress, ForgeUnusable
 from cluster.agents.forges.registry import FORGES
 from cluster.agents.forges.transport import ForgeRequest, NoResponse, SendRequest
@@ -22,7 +22,7 @@ async def find_forge(
         ValueError: the remote is not at a forge that SWOOSH knows, or ``api`` is not a URL.
         ForgeUnusable: the host has to be probed, and is down.
     """
-    url = parse_remote(remote)
+    url = parse_remote_url(remote)
     by_api = next((each.kind for each in FORGES.values() if (api or "").rstrip("/").endswith(each.api_path)), None)
     kind = kind or url.known_kind or by_api
     forges = [FORGES[kind]] if kind else list(FORGES.values())
@@ -54,7 +54,7 @@ async def find_forge(
 async def _responds_as_forge(address: ForgeAddress, send: SendRequest) -> bool:
     """Return whether the address responds like the API of its kind of forge."""
     forge = FORGES[address.kind]
-    reply = await send(ForgeRequest("GET", address.api + forge.probe_path, HEADERS))
+    reply = await send(ForgeRequest("GET", address.api + forge.probe_path, DEFAULT_REQUEST_HEADERS))
     if reply.status > 501 or reply.status == 429:
         raise NoResponse(f"is down or busy (HTTP {reply.status}). Try again later.")
     return forge.matches_probe_response(reply.headers, LenientJson.parse(reply.body))

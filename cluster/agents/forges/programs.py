@@ -9,7 +9,7 @@ from pathlib import Path
 from cluster.runtime.children import ChildProcess, StdioTarget
 from cluster.runtime.clock import Clock, run_with_timeout
 
-PROGRAM_SECONDS = 20.0
+PROGRAM_TIMEOUT_SECONDS = 20.0
 
 
 async def read_program_output(
@@ -20,6 +20,6 @@ async def read_program_output(
         async with ChildProcess(
             arguments, folder=folder, environment=variables, stdout=StdioTarget.PIPE
         ).run_during_block() as process:
-            output, _ = await run_with_timeout(clock, PROGRAM_SECONDS, process.communicate())
+            output, _ = await run_with_timeout(clock, PROGRAM_TIMEOUT_SECONDS, process.communicate())
         return "" if process.returncode else output.decode(errors="replace").strip()
     return ""

@@ -13,9 +13,9 @@ from cluster.runtime.clock import Clock
 FORGES: Mapping[str, ForgeType] = {
     each.kind.value: each for each in (github.GitHubType(), gitlab.GitLabType(), gitea.GiteaType())
 }
-"""The supported forges by ``ForgeKind``, in the order in which an unknown host is probed."""
+"""Maps each ``ForgeKind`` to the description of that forge, in the order in which an unknown host is probed."""
 TOKEN_VARIABLES = tuple(name for each in FORGES.values() for name in (*each.token_variables, *each.other_tokens))
-"""All environment variables that may hold the token of a forge."""
+"""Lists all environment variables that may hold the token of a forge."""
 
 
 def create_forge_client(
@@ -23,5 +23,5 @@ def create_forge_client(
 ) -> Forge:
     """Create the client for a repository. A process should share one client, since it tracks the forge's backoff."""
     forge = FORGES[address.kind]
-    http = ForgeHttp(address, forge.repository_path(address.path), forge.dialect, token, clock, send)
+    http = ForgeHttp(address, forge.build_repository_api_path(address.path), forge.dialect, token, clock, send)
     return forge.client(address, http, clock)

@@ -1,7 +1,7 @@
 """Finds the forge behind a remote whose host is an alias in the user's SSH settings, such as ``github-work``.
 
-SSH itself resolves the alias, since its settings have patterns, includes and conditions. It makes no connection for
-that.
+The `ssh` program resolves the alias, because SSH settings can have patterns, includes and conditions. Resolving an
+alias opens no connection.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote
 
-from cluster.agents.forges.address import parse_remote
+from cluster.agents.forges.address import parse_remote_url
 from cluster.agents.forges.interface import ForgeAddress, ForgeUnusable
 from cluster.agents.forges.probing import find_forge
 from cluster.agents.forges.programs import read_program_output
@@ -24,16 +24,17 @@ from swoosh.state import ForgeKind
 async def find_forge_behind_alias(
     url: str, kind: ForgeKind | None, api: str | None, git: Git, clock: Clock
 ) -> ForgeAddress:
-    """Find the forge for a remote of the repository in which ``git`` runs, and resolve an SSH alias if necessary.
+    """Find the forge for the remote ``url``, and resolve the URL's host if it is an alias in the user's SSH settings.
 
-    A host with dots may be the forge's real name, and its ``HostName`` only a gateway for SSH. So both are probed.
+    A host name with dots may be the forge's real name, while its ``HostName`` setting names only an SSH gateway. So
+    both the written and the resolved host are probed.
     """
-    written = parse_remote(url)
+    written = parse_remote_url(url)
     host = None if written.is_web or written.known_kind else await _resolve_ssh_host(written.host, git, clock)
     if host in (None, written.host):
         return await find_forge(url, kind, api)
     resolved = f"ssh://{f'[{host}]' if ':' in host else host}/{quote(written.path)}"
-    if api or parse_remote(resolved).known_kind or "." not in written.host:
+    if api or parse_remote_url(resolved).known_kind or "." not in written.host:
         return await find_forge(resolved, kind, api)
     with suppress(ValueError, ForgeUnusable):
         return await find_forge(url)

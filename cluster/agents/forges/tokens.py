@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster.agents.credentials import CREDENTIALS
+from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.forges.forge_type import ForgeType
 from cluster.agents.forges.programs import read_program_output
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
@@ -27,7 +27,10 @@ class NoToken(ValueError):
 
 
 class HostChosenBy(Enum):
-    """Says who has chosen a forge's host. A token that names no host is sent only to a host that the user chose."""
+    """Says whether the user or a project's settings have chosen a forge's host.
+
+    A token that is not tied to a specific host is sent only to a host that the user chose.
+    """
 
     USER = auto()
     PROJECT = auto()
@@ -35,7 +38,9 @@ class HostChosenBy(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ForgeToken:
-    """A token for a forge, and a description of its ``origin`` for the user, such as the name of a variable."""
+    """Holds a token for a forge, and a description of its ``origin`` for the user, such as the name of an
+    environment variable.
+    """
 
     value: str = field(repr=False)
     origin: str
@@ -48,7 +53,7 @@ class TokenFinder:
         self._file, self._clock = file, clock
         self._file_token = ""
         if file and file.is_file():
-            CREDENTIALS.files.add(file.absolute())
+            FORGE_CREDENTIALS.files.add(file.absolute())
 
     async def find(self, kind: ForgeKind, host: str, chosen_by: HostChosenBy) -> ForgeToken:
         """Look up the current token for a host. It is read each time, since a file or login may have been renewed.
@@ -62,17 +67,17 @@ class TokenFinder:
                 forge, host
             )
         elif chosen_by is HostChosenBy.USER or host == forge.public_host:
-            token = self.read_file()
+            token = self.read_token_file()
         else:
             token = None
         if token is None:
-            raise NoToken(_missing_token_message(forge, host, chosen_by))
+            raise NoToken(_format_missing_token_message(forge, host, chosen_by))
         if not (token.value.isascii() and token.value.isprintable()) or " " in token.value:
             raise NoToken(f"{token.origin} has more than a token; put only the token there, on one line")
-        CREDENTIALS.add(token.value)
+        FORGE_CREDENTIALS.add(token.value)
         return token
 
-    def read_file(self) -> ForgeToken:
+    def read_token_file(self) -> ForgeToken:
         """Read the token from the file. Keep the last token if there is no new one, since a pipe can be read once.
 
         Raises:
@@ -98,9 +103,10 @@ class TokenFinder:
         return ForgeToken(value, f"the login of {forge.program}") if value else None
 
     async def _run_forge_program(self, forge: ForgeType, *arguments: str) -> str:
-        """Run the forge's command line client, and return its output, or an empty string if that fails.
+        """Run the forge's command line client, and return its output, or an empty string if it fails.
 
-        The client gets no token variable, because it would print that token for any host.
+        The token variables are removed from the client's environment, because the client would print their token for
+        any host.
         """
         if forge.program is None or shutil.which(forge.program) is None:
             return ""
@@ -110,9 +116,9 @@ class TokenFinder:
         return await read_program_output(command, variables, Path("/"), self._clock)
 
 
-def guard_tokens() -> None:
+def hide_forge_tokens() -> None:
     """From now on, hide the tokens of all forges from the programs that this process starts."""
-    CREDENTIALS.guard(TOKEN_VARIABLES)
+    FORGE_CREDENTIALS.guard(TOKEN_VARIABLES)
 
 
 def _find_tokens_in_variables(forge: ForgeType, host: str, chosen_by: HostChosenBy) -> Iterator[ForgeToken]:
@@ -120,7 +126,7 @@ def _find_tokens_in_variables(forge: ForgeType, host: str, chosen_by: HostChosen
     names, meant_for = forge.select_token_variables(host, _read_host_variable(*forge.host_variables))
     if meant_for == host or (meant_for is None and chosen_by is HostChosenBy.USER):
         for name in names:
-            if value := (CREDENTIALS.variables.get(name) or os.environ.get(name, "")).strip():
+            if value := (FORGE_CREDENTIALS.variables.get(name) or os.environ.get(name, "")).strip():
                 yield ForgeToken(value, name)
 
 
@@ -130,7 +136,7 @@ def _read_host_variable(*variables: str) -> str | None:
     return (urlsplit(value if "://" in value else f"//{value}").netloc or value) or None
 
 
-def _missing_token_message(forge: ForgeType, host: str, chosen_by: HostChosenBy) -> str:
+def _format_missing_token_message(forge: ForgeType, host: str, chosen_by: HostChosenBy) -> str:
     names, meant_for = forge.select_token_variables(host, _read_host_variable(*forge.host_variables))
     if chosen_by is HostChosenBy.PROJECT and host != forge.public_host:
         return (

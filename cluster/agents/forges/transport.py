@@ -18,13 +18,16 @@ from swoosh.client.transport import HttpReply, build_dns_resolver, build_http_re
 
 REQUEST_SECONDS, CONNECT_SECONDS = 30.0, 10.0
 REPLY_BYTES_MAX = 32 << 20
-_LOOPBACK = ("localhost", "127.0.0.1", "::1")
-_CHECK_NETWORK = "Check the network and the forge's status; if you need a proxy, set HTTPS_PROXY."
+_LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")
+_CHECK_NETWORK_ADVICE = "Check the network and the forge's status; if you need a proxy, set HTTPS_PROXY."
 
 
 @dataclass(frozen=True, slots=True)
 class ForgeRequest:
-    """One HTTP request to a forge. With ``tail_bytes``, the response may have any size, and only its end is kept."""
+    """Describes one HTTP request to a forge.
+
+    If ``tail_bytes`` is set, the response may have any size, and only its last ``tail_bytes`` bytes are kept.
+    """
 
     method: str
     url: str
@@ -34,14 +37,16 @@ class ForgeRequest:
 
 
 class NoResponse(Exception):
-    """No complete response arrived, so a write may or may not have taken effect.
+    """Reports that no complete response arrived from the forge, so a write may or may not have taken effect.
 
-    The message continues a sentence that begins with the forge's name, and says what to do.
+    The error message is written to follow the forge's name in a sentence, and says what to do.
     """
 
 
 SendRequest = Callable[[ForgeRequest], Awaitable[HttpReply]]
-"""A function that sends a request and returns the response, whatever its status, or raises ``NoResponse``."""
+"""Is the type of a function that sends a request and returns the response, whatever its status, or raises
+``NoResponse``.
+"""
 
 
 async def send(request: ForgeRequest) -> HttpReply:
@@ -78,14 +83,14 @@ async def send(request: ForgeRequest) -> HttpReply:
                     raise NoResponse(f"has sent more than {REPLY_BYTES_MAX >> 20} MiB at once. Check --forge-api.")
             return build_http_reply(response, bytes(body))
     except (aiohttp.ClientError, OSError, ValueError) as error:
-        raise NoResponse(_explain_error(error)) from None
+        raise NoResponse(_explain_connection_error(error)) from None
 
 
 def find_proxy(url: str) -> str | None:
     """Return the proxy for a URL according to HTTPS_PROXY, HTTP_PROXY and NO_PROXY. Loopback addresses get none."""
     parts = urlsplit(url)
     proxy = urllib.request.getproxies().get(parts.scheme)
-    if not proxy or parts.hostname in _LOOPBACK or urllib.request.proxy_bypass(parts.netloc):
+    if not proxy or parts.hostname in _LOOPBACK_HOSTS or urllib.request.proxy_bypass(parts.netloc):
         return None
     return proxy if "://" in proxy else f"http://{proxy}"
 
@@ -102,8 +107,11 @@ def _make_ssl_context(file: str | None) -> ssl.SSLContext:
     return context
 
 
-def _explain_error(error: Exception) -> str:
-    """Return the message for ``NoResponse``. The error's own text is not used, since it may quote a password."""
+def _explain_connection_error(error: Exception) -> str:
+    """Describe a connection ``error`` as the message for ``NoResponse``.
+
+    The error's own text is not used, since it may quote a password.
+    """
     import aiohttp
 
     match error:
@@ -117,12 +125,12 @@ def _explain_error(error: Exception) -> str:
         case aiohttp.ClientProxyConnectionError():
             return "cannot be reached, because the proxy does not answer. Check HTTPS_PROXY, HTTP_PROXY and NO_PROXY."
         case aiohttp.ClientConnectorDNSError():
-            return f"cannot be reached: its name is not found. {_CHECK_NETWORK}"
+            return f"cannot be reached: its name is not found. {_CHECK_NETWORK_ADVICE}"
         case aiohttp.ClientConnectorError() | aiohttp.ConnectionTimeoutError():
-            return f"cannot be reached. {_CHECK_NETWORK}"
+            return f"cannot be reached. {_CHECK_NETWORK_ADVICE}"
         case TimeoutError():
             return f"has not answered within {REQUEST_SECONDS:g} seconds. Check the forge's status."
         case ValueError():
             return "cannot be reached: its address or the proxy's is not valid. Check --forge-api and HTTPS_PROXY."
         case _:
-            return f"has broken off the connection. {_CHECK_NETWORK}"
+            return f"has broken off the connection. {_CHECK_NETWORK_ADVICE}"

@@ -69,10 +69,11 @@ class WebhookReader(ABC):
 
     @abstractmethod
     def read_event(self, body: LenientJson) -> IssueEvent:
-        """Read a webhook about an issue.
+        """Parse the body of a webhook about an issue.
 
-        A label alone proves nothing, since an issue template adds it to anybody's issue. So this must look for proof
-        that a person has rights in the repository, and assume that they have none if in doubt.
+        A label alone does not show that a person with write access wants the issue done, since an issue template adds
+        labels to anybody's issue. So an implementation must look for proof of write access, and assume that a person
+        has no access if in doubt.
         """
 
 
@@ -86,15 +87,16 @@ class GitHubWebhooks(WebhookReader):
         return HexSignatureVerifier(secret, headers, "X-Hub-Signature-256", prefix="sha256=")
 
     def read_event(self, body: LenientJson) -> IssueEvent:
-        """Read an issue event, in which GitHub states the author's association with the repository.
+        """Parse a GitHub issue event, which states the author's association with the repository.
 
-        The sender of a `labeled` event differs from the author only if that sender has rights.
+        A label counts as added by a person with rights only if the sender of the `labeled` event is not the issue's
+        author, because other people need rights to label an issue.
         """
         event = _read_github_style_event(body)
         is_added = body["action"].cleaned == "labeled" and "" != event.sender != event.author != ""
         return event._replace(
             is_member=body["issue"]["author_association"].cleaned in ("OWNER", "MEMBER", "COLLABORATOR"),
-            added_labels=_label_names([body["label"]], "name") if is_added else frozenset(),
+            added_labels=_parse_label_names([body["label"]], "name") if is_added else frozenset(),
         )
 
 
@@ -118,12 +120,12 @@ class GitLabWebhooks(WebhookReader):
         issue, sender = body["object_attributes"], body["user"]
         name, action = sender["username"].cleaned, issue["action"].cleaned
         changes = body["changes"]["labels"] if action == "update" else LenientJson()
-        current, previous = (_label_names(changes[which].objects, "title") for which in ("current", "previous"))
+        current, previous = (_parse_label_names(changes[which].objects, "title") for which in ("current", "previous"))
         is_own = sender["id"].cleaned == issue["author_id"].cleaned != ""
         return IssueEvent(
             issue=issue.members,
             number=issue["iid"].cleaned,
-            labels=_label_names([*body["labels"].objects, *issue["labels"].objects], "title"),
+            labels=_parse_label_names([*body["labels"].objects, *issue["labels"].objects], "title"),
             is_open=issue["state"].cleaned != "closed" and action != "close",
             is_reopened=action == "reopen",
             author=name if is_own else "",
@@ -162,7 +164,7 @@ class GiteaWebhooks(WebhookReader):
 WEBHOOK_READERS: Mapping[str, WebhookReader] = {
     each.kind.value: each for each in (GitHubWebhooks(), GitLabWebhooks(), GiteaWebhooks())
 }
-"""The reader for each value of ``ForgeKind``."""
+"""Maps each value of ``ForgeKind`` to the reader of that forge's webhooks."""
 
 
 def _read_github_style_event(body: LenientJson) -> IssueEvent:
@@ -172,7 +174,7 @@ def _read_github_style_event(body: LenientJson) -> IssueEvent:
     return IssueEvent(
         issue=issue.members,
         number=issue["number"].cleaned,
-        labels=_label_names(issue["labels"].objects, "name"),
+        labels=_parse_label_names(issue["labels"].objects, "name"),
         is_open=issue["state"].cleaned != "closed" and action not in ("closed", "deleted", "transferred"),
         is_reopened=action == "reopened",
         author=author,
@@ -183,6 +185,6 @@ def _read_github_style_event(body: LenientJson) -> IssueEvent:
     )
 
 
-def _label_names(labels: Iterable[LenientJson], member: str) -> frozenset[str]:
+def _parse_label_names(labels: Iterable[LenientJson], member: str) -> frozenset[str]:
     """Return the names of a webhook's labels, in lower case."""
     return frozenset(label[member].cleaned.lower() for label in labels) - {""}

@@ -22,11 +22,14 @@ from cluster.agents.git.remote import ContentRefused, NotPushed, PushWithheld, R
 from cluster.agents.policy.submissions.pushes import SECRETS_ONLY_SCAN, PushScanOptions
 
 RECORDED_TARGET_REF = "refs/swoosh/target"
-"""The ref that points to the target's recorded commit. Its reflog keeps earlier ones until git expires them."""
+"""Names the ref that points to the commit that the cluster has recorded for the target branch.
+
+The ref's reflog keeps the earlier commits until git expires them.
+"""
 _FORMER_TIPS_MAX = 200
 _HEADS = "refs/heads/"
-_DIGITS = 12
-_UNKNOWN_COMMIT = re.compile(
+_KEPT_BRANCH_COMMIT_DIGITS = 12
+_UNKNOWN_COMMIT_PATTERN = re.compile(
     r"not our ref|unadvertised object|(?:find|no such) remote ref|want \w+ not valid|unable to find", re.IGNORECASE
 )
 """Matches a remote's error if it lacks a requested commit, or serves only commits that are on branches."""
@@ -38,13 +41,15 @@ def task_branch(task: str) -> str:
 
 
 def rework_branch(task: str) -> str:
-    """Return the name of the branch for new work on a task whose own branch belongs to a pull request."""
+    """Return the name of the branch for new work on a task while the task's own branch is used by a pull request."""
     return f"swoosh/kept/{task}/rework"
 
 
 def kept_branch(task: str, commit: str) -> str:
-    """Return the name of the branch that preserves one commit of work that is not on the task's own branch."""
-    return f"swoosh/kept/{task}/{commit[:_DIGITS]}"
+    """Return the name of the backup branch ``swoosh/kept/TASK/COMMIT``, which preserves a commit of work that is
+    not on the task's own branch.
+    """
+    return f"swoosh/kept/{task}/{commit[:_KEPT_BRANCH_COMMIT_DIGITS]}"
 
 
 def task_branch_patterns(task: str) -> tuple[str, str]:
@@ -81,7 +86,7 @@ class Branches:
         """Return the newest commit of a branch, or an empty string if there is no such branch."""
         return (await self.tips(branch)).get(branch, "") if branch else ""
 
-    async def find_checkout(self, branch: str) -> str:
+    async def find_checkout_folder(self, branch: str) -> str:
         """Return the folder in which a branch is checked out.
 
         Return an empty string if it is not checked out, and for the branches of a remote.
@@ -98,7 +103,7 @@ class Branches:
         """Return the checked-out branch, or the remote's default branch. Return an empty string if there is none."""
         if not self.remote:
             return await git(self.repository, "branch", "--show-current")
-        return (await self.shared.default_ref() or "").removeprefix(_HEADS)
+        return (await self.shared.read_default_branch_ref() or "").removeprefix(_HEADS)
 
     async def move(self, branch: str, commit: str, old: str, scan: PushScanOptions = SECRETS_ONLY_SCAN) -> bool:
         """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Return whether it moved.
@@ -106,7 +111,7 @@ class Branches:
         An empty ``old`` creates the branch, and an empty ``commit`` deletes it.
         """
         name = _HEADS + branch
-        if await self.find_checkout(branch):
+        if await self.find_checkout_folder(branch):
             return False
         try:
             if self.remote:
@@ -132,9 +137,9 @@ class Branches:
             GitError: git cannot determine the answer.
         """
         try:
-            return (await self.git.run_test("merge-base", "--is-ancestor", other, commit))[0]
+            return (await self.git.run_yes_no_command("merge-base", "--is-ancestor", other, commit))[0]
         except GitError:
-            if await self.has_commit(commit) and not (await self.git.run_test("cat-file", "-e", other))[0]:
+            if await self.has_commit(commit) and not (await self.git.run_yes_no_command("cat-file", "-e", other))[0]:
                 return False
             raise
 
@@ -158,23 +163,29 @@ class Branches:
         try:
             await self.fetch(commit)
         except GitError as error:
-            if not _UNKNOWN_COMMIT.search(str(error)):
+            if not _UNKNOWN_COMMIT_PATTERN.search(str(error)):
                 raise
         return await self.has_commit(commit)
 
     async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
-        """Return the newest ancestors that ``commit`` shares with ``others``, except those that ``tips`` contain."""
-        shared = (await self.git.run_test("merge-base", "--all", commit, *others))[1].split() if others else []
+        """Return the merge bases of ``commit`` with the commits ``others``, except the merge bases that any of
+        ``tips`` contains.
+        """
+        shared = (
+            (await self.git.run_yes_no_command("merge-base", "--all", commit, *others))[1].split() if others else []
+        )
         return [each for each in shared if not any([await self.contains(tip, each) for tip in tips])]
 
-    async def former_tips(self, ref: str) -> list[str]:
+    async def list_former_tips(self, ref: str) -> list[str]:
         """Return the most recent commits that a ref of this repository has pointed to, according to its reflog."""
         arguments = ("rev-list", "--walk-reflogs", "--ignore-missing", f"--max-count={_FORMER_TIPS_MAX}", ref, "--")
         return (await self.git(*arguments)).split()
 
     async def find_lost_fork_point(self, target: str, work: str) -> str | None:
-        """Return the commit at which ``work`` branched off the target, if a rebuild has since removed that commit."""
-        lost = await self.find_merge_bases_outside(work, await self.former_tips(RECORDED_TARGET_REF), [target])
+        """Return the commit at which ``work`` branched off the target branch, if a rebuild has since removed that
+        commit from ``target``. Otherwise return None.
+        """
+        lost = await self.find_merge_bases_outside(work, await self.list_former_tips(RECORDED_TARGET_REF), [target])
         return lost[0] if len(lost) == 1 and lost != [work] else None
 
     async def merge_base(self, onto: str, work: str) -> str:
@@ -195,11 +206,13 @@ class Branches:
         snapshot: str | None = None,
         rework: bool = False,
     ) -> str:
-        """Put the work of a task's owner on the task's branch, or on its ``rework`` branch. Return the branch.
+        """Put ``commit``, the work of the agent that holds the task, on the task's branch, or on its ``rework`` branch.
 
-        The branch's previous commit first gets a kept branch, unless it is contained in ``commit`` or in the
-        ``snapshot`` from which ``commit`` was made. If the branch cannot be moved, for example because it is checked
-        out, ``commit`` gets a kept branch instead.
+        Return the branch's name.
+
+        The branch's previous commit is first preserved on a branch below ``swoosh/kept``, unless it is contained in
+        ``commit`` or in the ``snapshot`` from which ``commit`` was made. If the task's branch cannot be moved, for
+        example because it is checked out, ``commit`` goes on a branch below ``swoosh/kept`` instead.
         """
         own = rework_branch(task) if rework else task_branch(task)
         old = await self.tip(own)
@@ -217,13 +230,16 @@ class Branches:
         return branch
 
     async def keep_submission(self, task: str, commit: str) -> None:
-        """Push a submission to a ref of the remote for which no CI runs. If that is refused, use a kept branch."""
+        """Preserve a submission on the remote by pushing it to a ref for which no CI runs.
+
+        If the remote refuses that ref, put the submission on a branch below ``swoosh/kept``.
+        """
         try:
             await self.shared.push([RefUpdate(f"refs/swoosh/submissions/{task}", commit)], SECRETS_ONLY_SCAN, "--force")
         except NotPushed:
             await self.publish_on_kept_branch(task, commit)
 
-    async def delete_merged(self, tasks: Sequence[str], tip: str) -> None:
+    async def delete_merged_task_branches(self, tasks: Sequence[str], tip: str) -> None:
         """Delete the branches of these tasks that ``tip`` contains and nobody has checked out. Ignore errors."""
         patterns = [pattern for task in tasks for pattern in task_branch_patterns(task)]
         with suppress(GitError):
@@ -235,11 +251,11 @@ class Branches:
         listed = await self.git.read_entries(*arguments, *(_HEADS + each for each in patterns))
         rows = (each.removeprefix("\n").split(" ", 2) for each in listed)
         lines = [f"delete {name} {commit}\n" for name, commit, folder in rows if not (folder and Path(folder).exists())]
-        if lines and not await self._update_refs(lines):  # one of the branches has moved, or is locked
+        if lines and not await self._try_update_refs(lines):  # one of the branches has moved, or is locked
             for line in lines:
-                await self._update_refs([line])
+                await self._try_update_refs([line])
 
-    async def _update_refs(self, lines: Sequence[str]) -> bool:
+    async def _try_update_refs(self, lines: Sequence[str]) -> bool:
         try:
             await self.git("update-ref", "--stdin", send="".join(lines))
         except GitError:

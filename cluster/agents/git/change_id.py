@@ -14,28 +14,28 @@ from typing import IO, NamedTuple
 from cluster.agents.git.command import Git, GitError
 from swoosh.hashing import IncrementalDigest, is_commit
 
-_DIFF = (
+_DIFF_TREE_ARGUMENTS = (
     *("-c", "core.quotePath=true", "-c", "diff.suppressBlankEmpty=false", "diff-tree", "--stdin", "--always", "-r"),
     *("--no-renames", "--ignore-submodules=none"),
 )
-_PATCH = (
+_PATCH_OPTIONS = (
     *("--patch-with-raw", "--unified=3", "--inter-hunk-context=0", "--diff-algorithm=myers", "--no-indent-heuristic"),
     *("--text", "--full-index", "--no-ext-diff", "--no-textconv", "--no-color", "--submodule=short"),
 )
-_VARIABLES = {"GIT_DIFF_OPTS": "", "GIT_NO_REPLACE_OBJECTS": "1"}
-_HEADER = re.compile(rb"[0-9a-f]{40,64}\n")
+_DIFF_ENVIRONMENT = {"GIT_DIFF_OPTS": "", "GIT_NO_REPLACE_OBJECTS": "1"}
+_COMMIT_HEADER_PATTERN = re.compile(rb"[0-9a-f]{40,64}\n")
 _PIECE_BYTES = 1 << 16
-_PAIRS_AT_ONCE = 500
+_PAIRS_PER_BATCH = 500
 
 CommitPair = tuple[str, str]
-"""The full ids of two commits: the one before a change, and the one after it."""
+"""Holds the full ids of two commits: the commit before a change, and the commit after it."""
 
 
 class ChangeFingerprint(NamedTuple):
-    """The id of a change, and hashes of its parts that show how another change differs from it.
+    """Holds the id of a change, and hashes of its parts that show how another change differs from it.
 
-    ``lines`` covers paths, modes and changed lines, without context or order. ``old_files`` covers the whole files as
-    they were before the change.
+    ``lines`` is the hash of the paths, modes and changed lines, without context or order. ``old_files`` is the hash of
+    the whole files as they were before the change.
     """
 
     id: str
@@ -53,7 +53,7 @@ async def compute_change_id(git: Git, base: str, commit: str) -> str:
 
 async def compute_fingerprints(git: Git, pairs: Sequence[CommitPair]) -> list[ChangeFingerprint]:
     """Return the fingerprint of the change between each pair of commits. Raise GitError if git fails."""
-    return await _hash_diffs(git, pairs, _PATCH)
+    return await _hash_diffs(git, pairs, _PATCH_OPTIONS)
 
 
 async def compute_path_hashes(git: Git, pairs: Sequence[CommitPair]) -> list[str]:
@@ -63,11 +63,13 @@ async def compute_path_hashes(git: Git, pairs: Sequence[CommitPair]) -> list[str
 
 async def _hash_diffs(git: Git, pairs: Sequence[CommitPair], options: Sequence[str]) -> list[ChangeFingerprint]:
     fingerprints: list[ChangeFingerprint] = []
-    for first in range(0, len(pairs), _PAIRS_AT_ONCE):
-        batch = pairs[first : first + _PAIRS_AT_ONCE]
+    for first in range(0, len(pairs), _PAIRS_PER_BATCH):
+        batch = pairs[first : first + _PAIRS_PER_BATCH]
         request = "".join(f"{commit} {base}\n" for base, commit in batch)
         with TemporaryFile() as diffs:
-            await git.with_variables(**_VARIABLES).run_into_file(diffs, *_DIFF, *options, send=request)
+            await git.with_variables(**_DIFF_ENVIRONMENT).run_into_file(
+                diffs, *_DIFF_TREE_ARGUMENTS, *options, send=request
+            )
             fingerprints += _read_fingerprints(diffs)
         if len(fingerprints) != first + len(batch):
             raise GitError("git diff-tree: a commit is missing or damaged; `git fsck` says which")
@@ -80,7 +82,7 @@ def _read_fingerprints(diffs: IO[bytes]) -> list[ChangeFingerprint]:
     in_hunk = False
     while start := diffs.readline(_PIECE_BYTES):
         line = _read_line_in_pieces(start, diffs)
-        if _HEADER.fullmatch(start):
+        if _COMMIT_HEADER_PATTERN.fullmatch(start):
             changes.append(_ChangeHasher())
             in_hunk = False
         elif start.startswith(b":"):
@@ -148,4 +150,4 @@ class _ChangeHasher:
 
 
 EMPTY_CHANGE_ID = _ChangeHasher().finish().id
-"""The id of a change that touches no file."""
+"""Is the id of a change that touches no file."""

@@ -15,25 +15,33 @@ from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, gettempdir
 from typing import IO
 
-from cluster.agents.credentials import CREDENTIALS
+from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.interfaces import RepositoryError
 from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
 from cluster.runtime.clock import SystemClock, run_with_timeout
 
 NON_INTERACTIVE_VARIABLES = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}
-"""These variables keep git from prompting. Its messages are in English, and hooks can print any character."""
-TIMEOUT_SECONDS = {"ls-remote": 60.0, "commit": 1_800.0}
-SECONDS_MAX = 3_600.0
-"""The time limit of a command, by its name, since a remote may be down and a hook may hang.
+"""Holds the environment variables that keep git from prompting.
 
-All other commands get an hour, because they may transfer or check out many files.
+They also make git's messages English, and let hooks print any character.
 """
-_LOCATION_VARIABLES = re.compile(
+TIMEOUT_SECONDS_BY_COMMAND = {"ls-remote": 60.0, "commit": 1_800.0}
+DEFAULT_GIT_TIMEOUT_SECONDS = 3_600.0
+"""Limits the time of a git command that is not in ``TIMEOUT_SECONDS_BY_COMMAND``.
+
+A limit is needed since a remote may be down and a hook may hang.
+
+The limit is an hour, because a command may transfer or check out many files.
+"""
+_LOCATION_VARIABLE_PATTERN = re.compile(
     r"GIT_(?:DIR|COMMON_DIR|(?:IMPLICIT_)?WORK_TREE|INDEX_FILE|PREFIX|INTERNAL_SUPER_PREFIX|NAMESPACE|GRAFT_FILE"
     r"|SHALLOW_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|QUARANTINE_PATH|REFLOG_ACTION|CONFIG)"
 )
-"""The variables that tell git's hooks and aliases their repository. If inherited, they would name the wrong one."""
-_SETTINGS = {
+"""Matches the environment variables that tell git's hooks and aliases which repository they run in.
+
+If SWOOSH's git commands inherited them, they would use the wrong repository.
+"""
+_OVERRIDING_GIT_SETTINGS = {
     "core.filesRefLockTimeout": "10000",  # in milliseconds; many agents and the user's `git gc` change refs at once
     "core.fsmonitor": "false",  # it would leave a daemon for each workspace
     "core.logAllRefUpdates": "true",  # workspace/strays.py reads the reflog
@@ -54,13 +62,15 @@ _SETTINGS = {
     "status.showUntrackedFiles": "normal",
     "submodule.recurse": "false",
 }
-"""These override settings of the user that would make SWOOSH's git commands fail or behave differently."""
-_SETTING_OPTIONS = tuple(word for name, value in _SETTINGS.items() for word in ("-c", f"{name}={value}"))
+"""Holds the git settings that override those settings of the user which would make SWOOSH's git commands fail or
+behave differently.
+"""
+_SETTING_OPTIONS = tuple(word for name, value in _OVERRIDING_GIT_SETTINGS.items() for word in ("-c", f"{name}={value}"))
 _MESSAGE_CHARS_MAX = 2_000
 AGENT_EMAIL_SUFFIX = "@swoosh.invalid"
-"""The end of the e-mail address of agents and mergers in their commits."""
+"""Is the end of the e-mail address that agents and mergers have in their commits."""
 MERGER_NAME = "swoosh"
-"""The name in the commits of mergers."""
+"""Is the author and committer name in the commits that mergers make."""
 _WORKTREE_RACE_MESSAGE, _TRIES = "failed to read worktrees/", 20
 """Git fails with this message while another process creates or deletes a worktree. The command is then retried."""
 
@@ -95,10 +105,10 @@ class Git:
         """
         code, stdout, stderr = await _run_git(self.with_variables(**variables), arguments, send)
         if code:
-            raise _make_error(arguments, code, stderr or stdout)
+            raise _build_git_error(arguments, code, stderr or stdout)
         return stdout.rstrip("\n")
 
-    async def run_test(self, *arguments: str, send: str = "") -> tuple[bool, str]:
+    async def run_yes_no_command(self, *arguments: str, send: str = "") -> tuple[bool, str]:
         """Run a command that exits with 0 for yes and 1 for no. Return that answer and the command's output.
 
         Raises:
@@ -106,7 +116,7 @@ class Git:
         """
         code, stdout, stderr = await _run_git(self, arguments, send)
         if code not in (0, 1) or (code and re.search(r"(?m)^(?:error|fatal):", stderr)):
-            raise _make_error(arguments, code, stderr)
+            raise _build_git_error(arguments, code, stderr)
         return not code, stdout.rstrip("\n")
 
     async def run_into_file(self, file: IO[bytes], *arguments: str, send: str = "") -> None:
@@ -119,7 +129,7 @@ class Git:
         """
         code, stderr = await _run_git_into_file(file, self, arguments, send)
         if code:
-            raise _make_error(arguments, code, stderr)
+            raise _build_git_error(arguments, code, stderr)
         os.lseek(file.fileno(), 0, os.SEEK_SET)
 
     async def read_blobs(self, objects: Iterable[str]) -> list[bytes]:
@@ -135,7 +145,7 @@ class Git:
             end = output.find(b"\n", start)
             header = output[start:end]
             if code or not (size := header.rpartition(b" ")[2]).isdigit():
-                raise _make_error(arguments, code, stderr or header.decode(errors="replace"))
+                raise _build_git_error(arguments, code, stderr or header.decode(errors="replace"))
             start = end + 1 + int(size) + 1
             contents.append(output[end + 1 : start - 1])
         return contents
@@ -164,7 +174,9 @@ class Git:
 
     def for_repository(self, folder: Path) -> Git:
         """Return a copy that runs in another repository, such as a submodule."""
-        variables = {name: value for name, value in self.variables.items() if not _LOCATION_VARIABLES.fullmatch(name)}
+        variables = {
+            name: value for name, value in self.variables.items() if not _LOCATION_VARIABLE_PATTERN.fullmatch(name)
+        }
         return Git(folder, self.wrapper, variables)
 
 
@@ -184,7 +196,7 @@ async def git_succeeds(folder: Path, *arguments: str) -> bool:
 
 @contextmanager
 def temporary_folder(git_folder: Path) -> Iterator[Path]:
-    """Yield an empty folder that no sandboxed command can write to.
+    """Yield an empty temporary folder inside the repository's object store, where no sandboxed command can write.
 
     If this process is killed, `git gc` deletes the folder later.
     """
@@ -197,11 +209,11 @@ def join_nul_terminated(entries: Iterable[str]) -> str:
     return "".join(f"{entry}\0" for entry in entries)
 
 
-def author_variables(name: str, **settings: str) -> dict[str, str]:
-    """Return environment variables that make ``name`` the author and committer, in place of the user.
+def build_author_variables(name: str, **settings: str) -> dict[str, str]:
+    """Return environment variables that make ``name`` the git author and committer, in place of the user.
 
-    They also set three things: commits are not signed, they are on the disk before git exits, and a rebase moves no
-    other branches. ``settings`` are further git settings.
+    The variables also configure git so that commits are not signed, commits are on the disk before git exits, and a
+    rebase moves no other branches. ``settings`` are further git settings.
     """
     identity = {"NAME": name, "EMAIL": f"{name}{AGENT_EMAIL_SUFFIX}"}
     variables = {f"GIT_{role}_{part}": value for role in ("AUTHOR", "COMMITTER") for part, value in identity.items()}
@@ -214,7 +226,7 @@ def author_variables(name: str, **settings: str) -> dict[str, str]:
 
 def inherited_environment() -> dict[str, str]:
     """Return the environment of this process, without the variables that would point git to another repository."""
-    return {name: value for name, value in os.environ.items() if not _LOCATION_VARIABLES.fullmatch(name)}
+    return {name: value for name, value in os.environ.items() if not _LOCATION_VARIABLE_PATTERN.fullmatch(name)}
 
 
 async def _run_git(git: Git, arguments: tuple[str, ...], send: str) -> tuple[int, str, str]:
@@ -228,12 +240,12 @@ async def _run_git_into_file(stdout: IO[bytes], git: Git, arguments: tuple[str, 
     """Run git with its output going to the file ``stdout``. Return its exit code and standard error."""
     with _explain_start_errors(git, arguments):
         for _ in range(_TRIES - 1):
-            code, stderr = await _start_and_wait(stdout, git, arguments, send)
+            code, stderr = await _start_git_and_wait(stdout, git, arguments, send)
             if not code or _WORKTREE_RACE_MESSAGE not in stderr:
                 return code, stderr
             os.ftruncate(stdout.fileno(), 0)  # git has written to the descriptor, bypassing the file object
             os.lseek(stdout.fileno(), 0, os.SEEK_SET)
-        return await _start_and_wait(stdout, git, arguments, send)
+        return await _start_git_and_wait(stdout, git, arguments, send)
 
 
 @contextmanager
@@ -246,18 +258,21 @@ def _explain_start_errors(git: Git, arguments: tuple[str, ...]) -> Iterator[None
             raise GitError(f"{git.folder} is no folder") from None
         if isinstance(error, FileNotFoundError) and error.filename == "git":
             raise GitError("git is not installed; install it and try again") from None
-        raise GitError(f"git {_command_name(arguments)} could not be started: {error}") from None
+        raise GitError(f"git {_find_git_command_name(arguments)} could not be started: {error}") from None
 
 
-async def _start_and_wait(stdout: IO[bytes], git: Git, arguments: tuple[str, ...], send: str) -> tuple[int, str]:
+async def _start_git_and_wait(stdout: IO[bytes], git: Git, arguments: tuple[str, ...], send: str) -> tuple[int, str]:
     variables = {
         **inherited_environment(),
         **NON_INTERACTIVE_VARIABLES,
         "GIT_CEILING_DIRECTORIES": str(git.folder.parent),
         **git.variables,
     }
-    login, secret = CREDENTIALS.git_login_options(git.folder, _command_name(arguments))
-    clock, seconds = SystemClock(), TIMEOUT_SECONDS.get(_command_name(arguments), SECONDS_MAX)
+    login, secret = FORGE_CREDENTIALS.build_git_login_options(git.folder, _find_git_command_name(arguments))
+    clock, seconds = (
+        SystemClock(),
+        TIMEOUT_SECONDS_BY_COMMAND.get(_find_git_command_name(arguments), DEFAULT_GIT_TIMEOUT_SECONDS),
+    )
     # Use files instead of pipes, because a program that a hook leaves running would hold a pipe open.
     with TemporaryFile() as stdin, TemporaryFile() as stderr:
         stdin.write(send.encode(errors="surrogateescape"))
@@ -277,24 +292,29 @@ async def _start_and_wait(stdout: IO[bytes], git: Git, arguments: tuple[str, ...
                 code = await run_with_timeout(clock, seconds, process.wait())
             except TimeoutError:
                 output = _read_text(stderr)[-_MESSAGE_CHARS_MAX:]
-                message = f"git {_command_name(arguments)} was stopped after {seconds:g} s; {output}"
+                message = f"git {_find_git_command_name(arguments)} was stopped after {seconds:g} s; {output}"
                 raise GitError(message.strip("; \n")) from None
         # git could not write its error
         if code > 1 and not _read_text(stderr) and not os.fstatvfs(stderr.fileno()).f_bavail:
-            raise GitError(f"git {_command_name(arguments)}: the disk of {gettempdir()} is full; free some disk space")
+            raise GitError(
+                f"git {_find_git_command_name(arguments)}: the disk of {gettempdir()} is full; free some disk space"
+            )
         return code, _read_text(stderr)
 
 
-def _make_error(arguments: tuple[str, ...], code: int, stderr: str) -> GitError:
+def _build_git_error(arguments: tuple[str, ...], code: int, stderr: str) -> GitError:
     reason = stderr.strip()[-_MESSAGE_CHARS_MAX:] or f"ended with {code}"
-    return GitError(f"git {_command_name(arguments)}: {reason.encode(errors='replace').decode()}")
+    return GitError(f"git {_find_git_command_name(arguments)}: {reason.encode(errors='replace').decode()}")
 
 
-def _command_name(arguments: tuple[str, ...]) -> str:
+def _find_git_command_name(arguments: tuple[str, ...]) -> str:
     """Return the name of the git command, which may follow options such as ``-c KEY=VALUE``."""
     return next((word for word in arguments if not word.startswith("-") and "=" not in word), arguments[0])
 
 
 def _read_text(file: IO[bytes], errors: str = "replace") -> str:
-    """Return what a program has written to a file. Leave the file position alone, since it may still be writing."""
+    """Return the text that a program has written to ``file``.
+
+    Leave the file position unchanged, since the program may still be writing.
+    """
     return os.pread(file.fileno(), os.fstat(file.fileno()).st_size, 0).decode(errors=errors)

@@ -1,30 +1,32 @@
-"""Creates the commit on which an attempt begins while tasks that it depends on are in open pull requests."""
+"""Creates the commit on which an agent's attempt at a task begins while the task's dependencies are still in open
+pull requests.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from cluster.agents.git.branches import Branches, task_branch
-from cluster.agents.git.command import MERGER_NAME, Git, author_variables, temporary_folder
+from cluster.agents.git.command import MERGER_NAME, Git, build_author_variables, temporary_folder
 from cluster.agents.git.merge import ChangelogResolution, merge_changelogs, stage_files
 from cluster.agents.git.plain_merge import merge_trees
 from cluster.agents.interfaces import UnusableDependencies
 from cluster.agents.policy.tasks.unmerged_dependencies import (
     DEPENDENCIES_TRAILER_KEY,
-    DeliveredWork,
+    PullRequestCommitRange,
     format_start_commit_message,
 )
 from cluster.agents.policy.text import format_path_list
 from swoosh.state import TaskRules
 
 
-async def commit_dependencies(branches: Branches, base: str, work: Sequence[DeliveredWork]) -> str:
+async def commit_dependencies(branches: Branches, base: str, work: Sequence[PullRequestCommitRange]) -> str:
     """Apply the unmerged ``work`` to ``base`` as one commit, and return it. Return ``base`` if it has all the work.
 
     Raises:
-        DependenciesUnfit: the work cannot be combined.
+        UnusableDependencies: the work cannot be combined.
     """
-    git = branches.git.with_variables(**author_variables(MERGER_NAME))
+    git = branches.git.with_variables(**build_author_variables(MERGER_NAME))
     tree = unchanged = await git("rev-parse", f"{base}^{{tree}}")
     for each in work:
         if not await branches.has_commit(each.head):
@@ -44,7 +46,7 @@ async def commit_dependencies(branches: Branches, base: str, work: Sequence[Deli
     )
 
 
-async def _apply_dependency(git: Git, tree: str, before: str, work: DeliveredWork) -> str:
+async def _apply_dependency(git: Git, tree: str, before: str, work: PullRequestCommitRange) -> str:
     sides = [await git("commit-tree", x, "-p", before, "-m", "Side") for x in (tree, f"{work.head}^{{tree}}")]
     if (merged := await merge_trees(git, *sides)) is None:
         raise UnusableDependencies(f"this machine needs git 2.38 to begin on the unmerged work on {work.task}")
@@ -65,14 +67,20 @@ async def _apply_dependency(git: Git, tree: str, before: str, work: DeliveredWor
 
 
 async def find_dependencies_commit(branches: Branches, work: str, base: str) -> str | None:
-    """Return the commit made by ``commit_dependencies`` on which ``work`` began, or None unless there is just one."""
+    """Return the commit made by ``commit_dependencies`` on which ``work`` began.
+
+    Return None unless exactly one such commit lies between ``base`` and ``work``.
+    """
     arguments = ("rev-list", "--basic-regexp", f"--grep=^{DEPENDENCIES_TRAILER_KEY}: ", work, f"^{base}", "--")
     commits = (await branches.git(*arguments)).split()
     return commits[0] if len(commits) == 1 else None
 
 
 async def find_own_change_base(branches: Branches, rules: TaskRules, target: str, work: str) -> str | None:
-    """Return the commit after which a task's own changes begin, or None if that is the merge base with the target."""
+    """Return the commit after which a task's own changes in ``work`` begin.
+
+    Return None if the ordinary merge base of ``work`` and ``target`` should be used.
+    """
     return await (
         find_dependencies_commit(branches, work, target)
         if rules.delivery

@@ -16,7 +16,7 @@ from cluster.agents.policy.changelogs.merge import is_changelog, merge_changelog
 
 BASE, OURS, THEIRS = "1", "2", "3"
 """The numbers of the index stages that hold the three versions of a conflicted file."""
-_SETTINGS = {
+_PLAIN_MERGE_SETTINGS = {
     "branch.HEAD.mergeOptions": "",  # git reads this setting while HEAD is detached
     "core.hooksPath": os.devnull,
     "merge.default": "text",
@@ -24,34 +24,38 @@ _SETTINGS = {
     "merge.renames": "true",
     "merge.renormalize": "false",
 }
-PLAIN_MERGE_OPTIONS = tuple(word for name, value in _SETTINGS.items() for word in ("-c", f"{name}={value}"))
-"""Options that override the user's merge settings. Put them before every git command that merges."""
-_FILE_MODES = ("100644", "100755")
+PLAIN_MERGE_OPTIONS = tuple(word for name, value in _PLAIN_MERGE_SETTINGS.items() for word in ("-c", f"{name}={value}"))
+"""Holds the git options that override the user's merge settings. Put them before every git command that merges."""
+_REGULAR_FILE_MODES = ("100644", "100755")
 
 
 class ChangelogResolution(Enum):
-    """The kinds of conflicts in changelogs that a merge resolves automatically."""
+    """Says which kinds of conflicts in changelog files a merge resolves automatically."""
 
     MERGE = auto()
     """Resolve conflicts in which both sides have added entries in the same place."""
     APPLY = auto()
-    """Also resolve those in which their side adds or removes entries next to entries that only one side has."""
+    """Resolve the same conflicts as ``MERGE``, and also conflicts in which the incoming side adds or removes
+    entries next to entries that only one side has.
+    """
     APPLY_OR_CREATE = auto()
-    """Also create the file if our side does not have it yet."""
+    """Resolve the same conflicts as ``APPLY``, and also create the changelog file if the current side does not have
+    it yet.
+    """
 
 
 class FileVersion(NamedTuple):
-    """The mode and the object id of one version of a file."""
+    """Holds the mode and the git object id of one version of a file."""
 
     mode: str
     object: str
 
 
 UnmergedFiles = dict[str, dict[str, FileVersion]]
-"""The conflicted files, as {path: {stage: version}}."""
+"""Maps the path of each conflicted file to its versions by index stage, as {path: {stage: version}}."""
 
 
-def parse_unmerged(lines: Iterable[str]) -> UnmergedFiles:
+def parse_unmerged_files(lines: Iterable[str]) -> UnmergedFiles:
     """Read lines in the format of ``git ls-files --unmerged``."""
     unmerged: UnmergedFiles = {}
     for line in lines:
@@ -81,7 +85,7 @@ async def merge_into_checkout(
             commit,
         )
     except GitError:
-        if not (unmerged := parse_unmerged(await git.read_entries("ls-files", "-z", "--unmerged"))):
+        if not (unmerged := parse_unmerged_files(await git.read_entries("ls-files", "-z", "--unmerged"))):
             raise
     else:
         return {}
@@ -119,7 +123,7 @@ async def merge_changelogs(
     resolved = {}
     for path, stages in unmerged.items():
         modes = {version.mode for version in stages.values()}
-        if is_changelog(path) and len(stages) > 1 and len(modes) == 1 and modes <= {*_FILE_MODES}:
+        if is_changelog(path) and len(stages) > 1 and len(modes) == 1 and modes <= {*_REGULAR_FILE_MODES}:
             content = dict(zip(stages, await git.read_blobs(each.object for each in stages.values()), strict=True))
             if (merged := _merge_changelog_versions(content, how)) is not None:
                 blob = await git("hash-object", "-w", "--stdin", send=merged.decode(errors="surrogateescape"))

@@ -7,14 +7,16 @@ from collections.abc import Collection, Sequence
 
 from cluster.agents.git.branches import Branches
 
-HEADS = "refs/heads/"
-_SWOOSH_REFS = ("refs/swoosh", f"{HEADS}swoosh")
-_TASK = re.compile(r"(?:refs/swoosh/(?:saved|published|unpushed)|(?:refs/heads/)?swoosh/(?:kept|tasks))/([^/]+)")
+BRANCH_REF_PREFIX = "refs/heads/"
+_SWOOSH_REFS = ("refs/swoosh", f"{BRANCH_REF_PREFIX}swoosh")
+_TASK_REF_PATTERN = re.compile(
+    r"(?:refs/swoosh/(?:saved|published|unpushed)|(?:refs/heads/)?swoosh/(?:kept|tasks))/([^/]+)"
+)
 
 
 def parse_task_id(ref: str) -> str | None:
     """Return the id of the task whose work is on this ref or branch, or None if it is not a task's ref."""
-    match = _TASK.match(ref)
+    match = _TASK_REF_PATTERN.match(ref)
     return match[1] if match else None
 
 
@@ -43,9 +45,10 @@ async def list_remote_branches_containing(branches: Branches, commits: Sequence[
 
 
 async def list_refs_with_reflog(branches: Branches, *patterns: str) -> list[str]:
-    """Return the matching refs that have a reflog.
+    """Return the refs that match one of ``patterns`` and have a reflog.
 
-    Git does not list all commits that a reflog protects from pruning, so any reflog may protect any commit.
+    Git cannot list all commits that a reflog protects from pruning, so callers must assume that any reflog may protect
+    any commit.
     """
     refs = (await branches.git("for-each-ref", "--format=%(refname)", *patterns)).split()
     return [ref for ref in refs if await branches.git("rev-list", "--walk-reflogs", "--max-count=1", ref, "--")]

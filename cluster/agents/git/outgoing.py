@@ -17,23 +17,37 @@ from cluster.agents.policy.submissions.gate_rules import SuspectedSecret
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.runtime.clock import SystemClock
 
-FILE_BYTES_MAX = 100 << 20
-"""A larger file is not scanned. GitHub refuses it anyway."""
+SCANNED_FILE_BYTES_MAX = 100 << 20
+"""Limits the size of a file that is scanned for secrets before a push. GitHub refuses larger files anyway."""
 _BATCH_BYTES, _PIECE_BYTES, _OVERLAP_BYTES = 1 << 23, 1 << 18, 1 << 13
 """Pieces overlap by the length of a private key, so that no secret is cut in two."""
-_GREP = ("grep", "-F", "--text", "-h", "--only-matching", "--no-line-number", "--no-column", "--no-color", "-f", "-")
+_GIT_GREP_ARGUMENTS = (
+    "grep",
+    "-F",
+    "--text",
+    "-h",
+    "--only-matching",
+    "--no-line-number",
+    "--no-column",
+    "--no-color",
+    "-f",
+    "-",
+)
 
 
 class _GitObject(NamedTuple):
-    """A blob or a commit that a push would send. A commit has no ``path``."""
+    """Describes a blob or a commit that a push would send. A commit has no ``path``."""
 
     id: str
     size: int
     path: str | None
 
 
-class Leak(NamedTuple):
-    """A likely secret in the file ``path``, or else in the message of the commit ``object``."""
+class SecretLeak(NamedTuple):
+    """Describes a likely secret in the file ``path``.
+
+    If ``path`` is None, the secret is in the message of the commit ``object``.
+    """
 
     secret: SuspectedSecret
     path: str | None
@@ -42,17 +56,20 @@ class Leak(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PushFindings:
-    """The likely secrets and the changes to protected CI files that block a push.
+    """Holds the likely secrets and the changes to protected CI files that block a push.
 
-    ``ci_files`` are pairs of a path and the id of its new content.
+    ``ci_files`` holds pairs of a path and the id of its new content.
     """
 
-    leaks: frozenset[Leak]
+    leaks: frozenset[SecretLeak]
     ci_files: frozenset[tuple[str, str]]
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """The findings as sentences for the user. They do not contain the secrets."""
+        """Return the reasons for blocking the push, as sentences for the user.
+
+        The sentences do not contain the secrets.
+        """
         places = (
             (x.path or f"the message of commit {x.object[:SHORT_COMMIT_DIGITS]}", x.secret.rule) for x in self.leaks
         )
@@ -67,10 +84,11 @@ class PushFindings:
 async def scan_commits(
     git: Git, commits: Sequence[str], excluded: Sequence[str], protected: Sequence[str], *also_excluded: str
 ) -> PushFindings:
-    """Scan the objects that ``commits`` have and the ``excluded`` commits lack, and return the findings.
+    """Scan the git objects that ``commits`` have and the ``excluded`` commits lack, for likely secrets and changes to
+    ``protected`` CI files.
 
-    ``also_excluded`` are further arguments for `git rev-list --not`. A secret does not count if any file of the commits
-    on which the new ones are based already has it.
+    ``also_excluded`` are further arguments for `git rev-list --not`. A secret is not reported if it already occurs in
+    any file of the existing commits on which the scanned commits are based.
     """
     revisions = "".join([*(f"{each}\n" for each in commits), *(f"^{each}\n" for each in excluded)])
     arguments = ("rev-list", "--objects-edge", "--ignore-missing", "--stdin", "--not", *also_excluded)
@@ -84,7 +102,9 @@ async def scan_commits(
 
 
 async def drop_published_findings(git: Git, findings: PushFindings, commits: Sequence[str]) -> PushFindings:
-    """Return the findings that none of these commits already has in the same file."""
+    """Return ``findings`` without the secrets and CI changes that one of the published ``commits`` already has in
+    the same file.
+    """
     paths = {f":(literal){each.path}" for each in findings.leaks if each.path}
     secrets = await _find_secrets_in_commits(git, findings, commits, *paths) if paths else ()
     files = [(commit, path) for commit in commits for path, _ in findings.ci_files if "\n" not in path]
@@ -105,14 +125,14 @@ async def _describe_objects(git: Git, listed: Sequence[str]) -> list[_GitObject]
     ]
 
 
-async def _find_leaks(git: Git, objects: Sequence[_GitObject]) -> frozenset[Leak]:
-    leaks, clock = set[Leak](), SystemClock()
-    for batch in _split_into_batches([each for each in objects if each.size <= FILE_BYTES_MAX]):
+async def _find_leaks(git: Git, objects: Sequence[_GitObject]) -> frozenset[SecretLeak]:
+    leaks, clock = set[SecretLeak](), SystemClock()
+    for batch in _split_into_batches([each for each in objects if each.size <= SCANNED_FILE_BYTES_MAX]):
         for each, stored in zip(batch, await git.read_blobs(each.id for each in batch), strict=True):
             content = stored.partition(b"\n\n")[2] if each.path is None else stored
             for start in range(0, len(content), _PIECE_BYTES):
                 text = content[start : start + _PIECE_BYTES + _OVERLAP_BYTES].decode(errors="replace")
-                leaks.update(Leak(secret, each.path, each.id) for secret in gate_rules.scan(text).secrets)
+                leaks.update(SecretLeak(secret, each.path, each.id) for secret in gate_rules.scan(text).secrets)
                 await clock.sleep(0)  # let other tasks, such as heartbeats, run
     return frozenset(leaks)
 
@@ -147,5 +167,5 @@ async def _find_secrets_in_commits(git: Git, findings: PushFindings, commits: Se
     if findings.leaks and commits:
         values = "\n".join({each.secret.value for each in findings.leaks})
         with suppress(GitError):  # `git grep` fails if it finds none of the secrets
-            return (await git(*_GREP, *commits, "--", *paths, send=values)).split("\n")
+            return (await git(*_GIT_GREP_ARGUMENTS, *commits, "--", *paths, send=values)).split("\n")
     return []

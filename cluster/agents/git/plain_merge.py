@@ -1,6 +1,6 @@
-"""Creates and recognizes merge commits that have no edits of their own.
+"""Creates and recognizes merge commits that contain only git's automatic merge result, with no further edits.
 
-This matters because a rebase drops merge commits, and with them every edit that only they contain.
+The distinction matters because a rebase drops merge commits, and so loses every edit that only a merge commit contains.
 """
 
 from __future__ import annotations
@@ -8,12 +8,22 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import takewhile
 
-from cluster.agents.git.command import Git, GitError, author_variables, temporary_folder
-from cluster.agents.git.merge import OURS, PLAIN_MERGE_OPTIONS, FileVersion, UnmergedFiles, parse_unmerged, stage_files
+from cluster.agents.git.command import Git, GitError, build_author_variables, temporary_folder
+from cluster.agents.git.merge import (
+    OURS,
+    PLAIN_MERGE_OPTIONS,
+    FileVersion,
+    UnmergedFiles,
+    parse_unmerged_files,
+    stage_files,
+)
 
 
-async def has_own_edits(git: Git, tree: str, parents: Sequence[str]) -> bool:
-    """Return whether a commit is a merge that differs from git's automatic result. If git cannot tell, assume so."""
+async def is_merge_with_own_edits(git: Git, tree: str, parents: Sequence[str]) -> bool:
+    """Return whether the commit with this ``tree`` and ``parents`` is a merge that differs from git's automatic result.
+
+    Return True for a merge if git cannot tell.
+    """
     return len(parents) > 1 and (len(parents) > 2 or await merge_trees(git, *parents) != (tree, {}))
 
 
@@ -33,7 +43,9 @@ async def create_plain_merge(git: Git, commits: Sequence[str], author: str) -> s
                 await stage_files(index, {path: stages.get(OURS, deleted) for path, stages in unmerged.items()})
                 tree = await index("write-tree")
         message = f"Merge commit '{other}'\n"
-        result = await git("commit-tree", tree, "-p", result, "-p", other, send=message, **author_variables(author))
+        result = await git(
+            "commit-tree", tree, "-p", result, "-p", other, send=message, **build_author_variables(author)
+        )
     return result
 
 
@@ -43,10 +55,10 @@ async def merge_trees(git: Git, one: str, other: str) -> tuple[str, UnmergedFile
     Return None if they have no common history, or if git is older than 2.38.
     """
     try:
-        _, output = await git.run_test(
+        _, output = await git.run_yes_no_command(
             *PLAIN_MERGE_OPTIONS, "merge-tree", "--write-tree", "--no-messages", "-z", one, other
         )
     except GitError:
         return None
     tree, *fields = output.split("\0")
-    return tree, parse_unmerged(takewhile(bool, fields))
+    return tree, parse_unmerged_files(takewhile(bool, fields))

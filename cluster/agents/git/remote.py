@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from cluster.agents.credentials import CREDENTIALS
+from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.git import outgoing
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.interfaces import RemoteUnavailable
@@ -21,7 +21,7 @@ from cluster.agents.policy.submissions.pushes import (
     extract_remote_message,
 )
 
-_OUR_BRANCHES = "refs/heads/swoosh/*"
+_SWOOSH_BRANCHES_PATTERN = "refs/heads/swoosh/*"
 _REMEMBERED_TIPS_MAX = 200
 
 
@@ -30,7 +30,10 @@ class GitRemoteUnavailable(GitError, RemoteUnavailable):
 
 
 class NotPushed(GitError):
-    """A call to the remote was refused, and a retry would not help. ``reason`` may be shown on the board."""
+    """Reports that the remote refused a call, and that a retry would not help.
+
+    ``reason`` is a text that may be shown on the task board.
+    """
 
     def __init__(self, text: str, reason: str) -> None:
         super().__init__(text)
@@ -42,7 +45,7 @@ class AccessRefused(NotPushed):
 
 
 class ContentRefused(NotPushed):
-    """The remote refuses the content of the pushed commits."""
+    """Reports that the git remote refuses the content of the pushed commits."""
 
 
 class PushWithheld(NotPushed):
@@ -54,10 +57,10 @@ class PushWithheld(NotPushed):
 
 
 class RefUpdate(NamedTuple):
-    """A request to point a ref of the remote to ``commit``, or to delete the ref if ``commit`` is empty.
+    """Requests that a ref of the remote points to ``commit``, or is deleted if ``commit`` is empty.
 
-    If ``old`` is a commit, the ref must still point to it. If ``old`` is empty, the ref must not exist. If it is None,
-    the update must be a fast-forward.
+    If ``old`` is a commit, the ref must still point to that commit. If ``old`` is empty, the ref must not exist. If
+    ``old`` is None, the update must be a fast-forward.
     """
 
     ref: str
@@ -88,7 +91,7 @@ class SharedRemote:
         self._remember_tips(tips)
         return tips
 
-    async def default_ref(self) -> str | None:
+    async def read_default_branch_ref(self) -> str | None:
         """Return the ref of the remote's default branch, if it has one."""
         listed = await self._run_with_token_renewal("ls-remote", "--symref", "--", self._name, "HEAD")
         return listed.partition("\t")[0].removeprefix("ref: ") if listed.startswith("ref: ") else None
@@ -115,10 +118,10 @@ class SharedRemote:
         )
 
     async def scan_updates(self, updates: Sequence[RefUpdate], scan: PushScanOptions) -> None:
-        """Raise ``PushWithheld`` if these updates would publish a likely secret, or a change to a protected CI file.
+        """Raise ``PushWithheld`` if ``updates`` would publish a likely secret, or a change to a protected CI file.
 
-        Content that the remote already has does not count, since mergers make new commits from work that an operator
-        has allowed.
+        Content that the remote already has is ignored, because mergers make new commits from work whose push an
+        operator has already allowed.
         """
         git, commits = self._git, [each.commit for each in updates if each.commit]
         replaced, tracked = [each.old for each in updates if each.old], f"--remotes={self._name}"
@@ -127,7 +130,7 @@ class SharedRemote:
             return
         tips = list[str]()
         with suppress(AccessRefused):  # then all findings count
-            tips += dict.fromkeys((await self.tips(_OUR_BRANCHES)).values())
+            tips += dict.fromkeys((await self.tips(_SWOOSH_BRANCHES_PATTERN)).values())
         findings = await outgoing.scan_commits(git, commits, [*excluded, *tips], scan.protected, tracked)
         findings = await outgoing.drop_published_findings(git, findings, tips)
         if findings.leaks and replaced:
@@ -148,11 +151,11 @@ class SharedRemote:
         return is_set_up and await self._git.succeeds("grep", "--quiet", "filter=lfs", commit, "--", "*.gitattributes")
 
     async def _run_with_token_renewal(self, *arguments: str, send: str = "") -> str:
-        used = CREDENTIALS.find_login(self._git.folder)
+        used = FORGE_CREDENTIALS.find_login(self._git.folder)
         try:
             return await self._run_once(arguments, send)
         except AccessRefused:
-            if await CREDENTIALS.renew_login(self._git.folder) == used:
+            if await FORGE_CREDENTIALS.renew_login(self._git.folder) == used:
                 raise
         return await self._run_once(arguments, send)
 
@@ -160,7 +163,7 @@ class SharedRemote:
         try:
             return await self._git(*arguments, send=send)
         except GitError as error:
-            message = CREDENTIALS.remove_tokens(str(error))
+            message = FORGE_CREDENTIALS.remove_tokens(str(error))
         match classify_remote_failure(message):
             case RemoteFailureCause.AWAY:
                 raise GitRemoteUnavailable(message)

@@ -12,11 +12,11 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git
 
-_ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})
+_CONFIG_VALUE_ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class GitSetting:
     """One line of ``git config --list``.
 
     Attributes:
@@ -32,7 +32,7 @@ class Setting:
     file: Path | None = None
 
 
-async def read_settings(git: Git) -> list[Setting]:
+async def read_git_settings(git: Git) -> list[GitSetting]:
     """Return all settings from git's configuration files and their includes, in the order in which git reads them.
 
     If a key occurs several times, the last value applies.
@@ -43,19 +43,23 @@ async def read_settings(git: Git) -> list[Setting]:
         key, has_value, value = line.partition("\n")
         if origin.startswith("file:"):
             settings.append(
-                Setting(key, value if has_value else None, scope, git.folder / origin.removeprefix("file:"))
+                GitSetting(key, value if has_value else None, scope, git.folder / origin.removeprefix("file:"))
             )
     return settings
 
 
-def format_config_file(settings: Iterable[Setting]) -> bytes:
+def format_config_file(settings: Iterable[GitSetting]) -> bytes:
     """Return the content of a git configuration file with these settings."""
     lines, last = [], ""
     for setting in settings:
         group, _, name = setting.key.rpartition(".")
         section, has_subsection, subsection = group.partition(".")
         if group != last:
-            lines.append(f'[{section} "{subsection.translate(_ESCAPES)}"]' if has_subsection else f"[{section}]")
-        lines.append(f"\t{name}" if setting.value is None else f'\t{name} = "{setting.value.translate(_ESCAPES)}"')
+            lines.append(
+                f'[{section} "{subsection.translate(_CONFIG_VALUE_ESCAPES)}"]' if has_subsection else f"[{section}]"
+            )
+        lines.append(
+            f"\t{name}" if setting.value is None else f'\t{name} = "{setting.value.translate(_CONFIG_VALUE_ESCAPES)}"'
+        )
         last = group
     return os.fsencode("\n".join(lines) + "\n")

@@ -20,7 +20,7 @@ class SigningFailed(GitError):
 class UserCommitWriter:
     """Writes commits in the user's name, without moving a branch.
 
-    ``identity`` contains the variables GIT_AUTHOR_NAME and so on.
+    ``identity`` holds the environment variables that name the author and the committer, such as GIT_AUTHOR_NAME.
     """
 
     git: Git
@@ -48,8 +48,8 @@ class UserCommitWriter:
         return cls(replace(git, keeps_terminal=sign and may_prompt), identity, sign)
 
     @property
-    def sign_off(self) -> str:
-        """The trailer that `git commit --signoff` adds."""
+    def sign_off_trailer(self) -> str:
+        """Return the ``Signed-off-by`` trailer that `git commit --signoff` would add for the user."""
         return f"Signed-off-by: {self.identity['GIT_COMMITTER_NAME']} <{self.identity['GIT_COMMITTER_EMAIL']}>"
 
     async def commit(self, tree: str, parent: str, message: str) -> str:

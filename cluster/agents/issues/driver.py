@@ -20,16 +20,16 @@ from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable
 from cluster.agents.forges.policy.comments import format_forge_user
 from cluster.agents.forges.policy.items import ForgeComment
-from cluster.agents.forges.policy.polling import SECONDS_MIN, WriteAllowance, poll_seconds
+from cluster.agents.forges.policy.polling import SECONDS_MIN, WriteAllowance, compute_poll_interval_seconds
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.issues.policy import decision, status_comment
-from cluster.agents.issues.policy.decision import AddTask, EditTask, IssueStep, SteerTask
+from cluster.agents.issues.policy.decision import AddIssueTask, EditTask, IssueStep, SteerTask
 from cluster.agents.issues.policy.issue_tasks import derive_issue_task_id, qualify_issue_task_id
 from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.agents.issues.policy.status_comment import (
     CloseIssue,
     IssueWrite,
-    PostComment,
+    PostIssueComment,
     RefusedIssueStep,
     WriteStatusComment,
 )
@@ -46,24 +46,32 @@ from swoosh.outcome import Code
 from swoosh.state import BoardTask, TaskState
 
 STATUS_EDIT_INTERVAL_SECONDS = 10.0
-"""At least this much time passes between two writes of one status comment."""
+"""Sets the minimum time between two writes of the same status comment on an issue."""
 WRITE_SECONDS_PER_PASS = 10.0
-"""After this long, a pass leaves the remaining writes to the next pass, so that new changes do not wait for them."""
+"""Limits how long one sync pass spends on writes to the forge.
+
+The remaining writes are left to the next pass, so that they do not delay the handling of new changes.
+"""
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 10.0, 1_800.0
 """How long an issue is left alone after the forge has failed with it. The time doubles with each failure."""
 _IGNORED_TRANSITIONS = ("TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT", "TASK_STEERED")
-"""Polling need not speed up after these steps. The helper that takes a TASK_STEERED updates the status itself."""
-_STEP_SPECIFIC_REFUSAL_CODES = (Code.GUARD_REJECTED, Code.INPUTS_INVALID, Code.TOO_LARGE, Code.MALFORMED)
-"""These refusals concern only one step.
+"""Lists the transitions after which the forge need not be polled sooner.
 
-Any other, such as that of a paused project, applies to all steps and is temporary.
+TASK_STEERED is included because the helper that takes that step updates the issue's status comment itself.
+"""
+_STEP_SPECIFIC_REFUSAL_CODES = (Code.GUARD_REJECTED, Code.INPUTS_INVALID, Code.TOO_LARGE, Code.MALFORMED)
+"""Lists the refusal codes that concern only the refused step.
+
+Any other refusal, such as that of a paused project, applies to all steps and is temporary.
 """
 _ISSUE_TASK_ID_PATTERN = re.compile(r"issue-(\d{1,10})\b")
 """Matches the start of the id of an issue's task, and captures the issue's number."""
 
 
 class _CommentClaimedByOtherHelper(Exception):
-    """Signals that another helper posts the issue's next comment, and makes the writes after it."""
+    """Signals that another helper process has claimed the issue's next comment, and will also make the writes that
+    follow that comment.
+    """
 
 
 @dataclass(slots=True)
@@ -141,7 +149,10 @@ class IssueSync:
         await run_until_first_ends(self._watch_board_changes(), self._poll_forge())
 
     async def catch_up(self) -> None:
-        """Make one pass now, also while ``run`` runs. It updates even a status that was written a moment ago."""
+        """Run one sync pass now, even while ``run`` is running.
+
+        The pass ignores the minimum interval between edits of a status comment.
+        """
         await self._run_sync_pass(is_urgent=True)
 
     def list_notices(self) -> list[UserNotice]:
@@ -169,7 +180,7 @@ class IssueSync:
             await self._run_sync_pass(is_urgent=False)
             ended = self._clock.monotonic()
             await self._clock.sleep(max(SECONDS_MIN, self._paused_until - ended))
-            if (rest := ended + poll_seconds(ended - self._news_at) - self._clock.monotonic()) > 0:
+            if (rest := ended + compute_poll_interval_seconds(ended - self._news_at) - self._clock.monotonic()) > 0:
                 await self._bell.wait_for_wakeup(self._clock, rest)
 
     async def _run_sync_pass(self, *, is_urgent: bool) -> None:
@@ -198,7 +209,10 @@ class IssueSync:
     async def _run_with_issue_backoff(
         self, issue: _TrackedIssue, work: Callable[[_TrackedIssue], Awaitable[None]]
     ) -> None:
-        """Work on one issue. If the forge fails only for that issue, report it once and try again later."""
+        """Call ``work`` for one issue, unless an earlier failure with that issue is still being waited out.
+
+        If the forge fails only for that issue, report the error once, and try again after a growing delay.
+        """
         before = issue.failures.get(work.__name__)
         if before and self._clock.monotonic() < before.until:
             return
@@ -220,7 +234,7 @@ class IssueSync:
                 self._say(f"issue {issue.number} is followed again")
 
     def _should_report_error(self, error: ForgeError) -> bool:
-        """Return whether an error with one issue needs a message.
+        """Return whether the user should be told about an ``error`` that concerns a single issue.
 
         A missing permission is reported for only one issue at a time.
         """
@@ -232,7 +246,10 @@ class IssueSync:
     # --- what has changed ---------------------------------------------------------------------------------------------
 
     async def _find_due_issues(self) -> list[_TrackedIssue]:
-        """Return the issues for which something may be due. Those whose tasks may have to be dropped come first."""
+        """Return the issues for which a step on the board or a write at the forge may be due.
+
+        Issues whose tasks may have to be dropped come first.
+        """
         board = await self._board.read()
         if self._own_place is None:
             project = await self._board.client.state(self._board.project, projection=["Meta"])
@@ -280,7 +297,8 @@ class IssueSync:
     async def _is_work_merged(self, name: str, task: BoardTask) -> bool:
         """Return whether the task's pull request is merged, or its change has reached the base branch in another way.
 
-        A bot that pushes a squash closes the issue with that commit's message, and never merges the pull request.
+        The second case occurs when a bot pushes a squashed commit: the commit's message closes the issue, but the pull
+        request is never marked as merged.
         """
         if await self._reader.is_pull_request_merged(task):
             return True
@@ -299,11 +317,12 @@ class IssueSync:
             board = await self._take_step(issue, step, board)
 
     async def _take_step(self, issue: _TrackedIssue, step: IssueStep, board: BoardSnapshot) -> BoardSnapshot:
-        """Take a step, and return the board after it. A step that has left the task unchanged is not sent again.
+        """Propose a step for the issue's task, and return the board after the step.
 
-        Raises:
-            Unavailable: The cluster accepts no steps now, or the outcome is unknown. The next pass sees which steps are
-                left.
+        If the step leaves the task unchanged, remember it, so that it is not sent again.
+
+        Raise ``Unavailable`` if the cluster accepts no steps now, or if the outcome is unknown. The next pass then
+        finds the remaining steps.
         """
         outcome = await self._propose_step(issue.name, step, board.tasks.get(issue.name))
         after = await self._board.read()
@@ -326,7 +345,7 @@ class IssueSync:
     async def _propose_step(self, name: str, step: IssueStep, task: BoardTask | None) -> Outcome:
         try:
             match step:
-                case AddTask(title, text, source, outside):
+                case AddIssueTask(title, text, source, outside):
                     new = {"id": name, "title": title, "text": text, "source": source, "outside": outside}
                     return await self._board.add([new])
                 case EditTask(title, text, outside):
@@ -343,9 +362,9 @@ class IssueSync:
     # --- writes at the forge ------------------------------------------------------------------------------------------
 
     async def _write_due_updates(self, due: list[_TrackedIssue], *, is_urgent: bool) -> None:
-        """Make as many writes at the forge as the allowance permits.
+        """Write the due comments and updates to the issues in ``due``, as far as the rate limit permits.
 
-        Questions come first, and the status of tasks that merely wait comes last.
+        Agents' questions are written first, and the status of tasks that are merely waiting is written last.
         """
         board, until = await self._board.read(), self._clock.monotonic() + WRITE_SECONDS_PER_PASS
         for each in sorted(due, key=lambda each: _rank_write_urgency(board.tasks.get(each.name))):
@@ -361,9 +380,12 @@ class IssueSync:
                 each.settled_for, each.failures = _extract_board_inputs(board, each), {}
 
     def _may_write_now(self, issue: _TrackedIssue, board: BoardSnapshot) -> bool:
-        """Return whether a write is due and allowed. Only an edit of a recently written status has to wait."""
+        """Return whether the rate limit allows a write to the issue now.
+
+        An edit of a recently written status comment must also wait for its own minimum interval.
+        """
         now = self._clock.monotonic()
-        if now < self._allowance.next_at:
+        if now < self._allowance.next_write_at:
             return False
         return now >= issue.next_edit_at or any(
             not isinstance(each, WriteStatusComment) for each in _list_due_writes(issue, board)
@@ -383,7 +405,7 @@ class IssueSync:
             now = self._clock.monotonic()
             self._allowance, issue.is_outdated = self._allowance.after_write(now), True
             match write:
-                case PostComment(text, _):
+                case PostIssueComment(text, _):
                     await self._forge.comment_on_issue(issue.number, text)
                 case CloseIssue():
                     await self._forge.close_issue(issue.number)
@@ -398,9 +420,10 @@ class IssueSync:
                     )
 
     async def _edit_status_comment(self, number: int, comment: ForgeComment, text: str) -> None:
-        """Edit a status comment.
+        """Replace the text of SWOOSH's status comment on the issue ``number``.
 
-        GitLab lets only the author edit a comment, so leave that of a colleague's helper to that helper.
+        GitLab lets only the author edit a comment. So if a colleague's helper has posted the comment and the edit is
+        forbidden, tell the user once, and leave the comment to that helper.
         """
         try:
             await self._forge.edit_issue_comment(number, comment.id, text)
@@ -457,9 +480,10 @@ def _is_task_unfinished(board: BoardSnapshot, name: str) -> bool:
 
 
 def _needs_tracking_at_start(task: BoardTask) -> bool:
-    """Return whether a task's issue is read at the start.
+    """Return whether a task's issue must be read when the issue sync starts.
 
-    The issue of an old task that no helper has ever tracked is not.
+    That is true for an unfinished task, and for a finished task whose sync has begun but not ended. It is false for a
+    finished task that no helper has ever tracked.
     """
     return not task.is_finished or (bool(task.handled) and not decision.is_issue_sync_finished(task))
 

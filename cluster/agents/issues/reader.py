@@ -17,11 +17,18 @@ from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, PullState
 
 FULL_SCAN_INTERVAL_SECONDS = 600.0
-"""All labelled issues are listed at this interval, because nothing else shows that one was deleted or moved."""
+"""Sets the interval at which all labelled issues are listed, because only a full list shows that an issue was
+deleted or moved.
+"""
 UNLABELLED_LOOKUPS_PER_SCAN = 5
-"""Each full scan looks up this many tasks whose issues lack the label, taking them in turn."""
+"""Sets how many issues each full scan reads individually because their tasks are unfinished although they lack the
+label. Successive scans take such issues in turn.
+"""
 CLOCK_SKEW_MARGIN_MS = 15 * 60_000
-"""This machine's clock may be this far ahead of the forge's. If it is further ahead, only full scans notice changes."""
+"""Is the margin by which this machine's clock may be ahead of the forge's clock.
+
+If this clock is further ahead, only full scans notice changed issues.
+"""
 
 
 class IssueReader:
@@ -55,9 +62,10 @@ class IssueReader:
         return number in self._listed
 
     async def poll_changed_issues(self, unfinished: Sequence[int]) -> dict[int, bool]:
-        """Return the issues that may have changed since the last call, each with whether it is open and has the label.
+        """Return the numbers of the issues that may have changed since the last call, each mapped to whether the issue
+        is open and has the task label.
 
-        ``unfinished`` holds the issues of unfinished tasks. The first call returns all labelled issues.
+        ``unfinished`` holds the issue numbers of unfinished tasks. The first call returns all labelled issues.
         """
         if self._clock.monotonic() >= self._sweep_at:
             return await self._scan_all_labelled_issues(unfinished)
@@ -66,9 +74,10 @@ class IssueReader:
         return self._record_changed_issues(found)
 
     async def _scan_all_labelled_issues(self, unfinished: Sequence[int]) -> dict[int, bool]:
-        """List all labelled issues, and return those that may have changed.
+        """List all labelled issues, and return those that may have changed, as ``poll_changed_issues`` does.
 
-        Also advance the start time of the polls, since some forges list pull requests among the changed issues.
+        Also advance the time from which later polls ask for changes, because some forges would otherwise keep listing
+        pull requests among the changed issues.
         """
         since_ms = self._clock.wall_us() // 1000 - CLOCK_SKEW_MARGIN_MS
         recent = await self._forge.list_changed_issues(self._since_ms or since_ms)
@@ -96,10 +105,12 @@ class IssueReader:
         return news
 
     async def read_issue_view(self, number: int, task: BoardTask | None) -> IssueView | None:
-        """Read an issue with everything that the policy needs to know about it. Return None if it was deleted or moved.
+        """Read an issue with everything that the policy needs to know about it.
 
-        The order of the reads matters. A text that was read before the label's event could be one that the label never
-        approved.
+        Return None if the issue was deleted or moved.
+
+        The conversation must be read before the issue's text. Otherwise a label event could seem to approve a text that
+        the person who added the label never saw.
         """
         try:
             conversation = await self._forge.read_issue_conversation(number)
@@ -115,7 +126,7 @@ class IssueReader:
             conversation,
             self._label.lower(),
             (await self.load_repository()).user,
-            frozenset([login for login in sorted(people) if await self._forge.has_rights(login)]),
+            frozenset([login for login in sorted(people) if await self._forge.has_write_access(login)]),
         )
         if view.trusted_label_event and view.needs_edit_history(task):
             return replace(

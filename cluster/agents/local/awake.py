@@ -1,7 +1,7 @@
 """Keeps the machine from going to sleep while agents work.
 
-The system's own tool runs `cat` on a pipe from this process. So the machine may sleep again as soon as this process
-ends, even if it is killed.
+The operating system's sleep inhibitor runs `cat`, which reads a pipe from this process. The pipe closes when this
+process ends, even if it is killed, so the machine may then sleep again.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from cluster.agents.copies import find_original, record_identity
+from cluster.agents.copies import find_original_repository, record_folder_identity
 from cluster.agents.home import Home
 from cluster.agents.names import try_lock, wait_for_lock
 from cluster.runtime.clock import Clock
@@ -20,17 +20,19 @@ STOP_POLL_SECONDS = 0.1
 
 
 def reject_agent_callers(home: Home, command: str) -> None:
-    """Raise a PermissionError in a workspace, or if an agent or a check has changed from its workspace to the user's
-    checkout.
+    """Raise ``PermissionError`` if an agent or a check, and not a person, runs the SWOOSH ``command``.
 
-    Other repositories are allowed, since a project's tests may run SWOOSH in repositories of their own.
+    That is so in a workspace, and when the caller has changed from its workspace to the user's checkout. Calls in other
+    repositories are allowed, since a project's tests may run SWOOSH in repositories of their own.
     """
     if home.is_workspace or _is_called_from_workspace_of(home):
         raise PermissionError(f"only a person runs `swoosh {command}`; an agent or a check cannot, from its workspace")
 
 
 def _is_called_from_workspace_of(home: Home) -> bool:
-    """Return whether SWOOSH_FOLDER names a workspace that borrows its objects from this repository."""
+    """Return whether the caller runs for an agent's workspace of this repository, that is, whether SWOOSH_FOLDER
+    names a workspace that borrows this repository's git objects.
+    """
     if folder := os.environ.get("SWOOSH_FOLDER"):
         with suppress(OSError):
             borrowed = Path(folder, ".git", "objects", "info", "alternates").read_text().splitlines()
@@ -58,11 +60,11 @@ def hold_up_lock(home: Home) -> Iterator[None]:
     try:
         os.ftruncate(lock, 0)
         os.write(lock, f"{os.getpid()}\n".encode())
-        temporary = wait_for_lock(home.temporary_lock)
+        temporary = wait_for_lock(home.temporary_nodes_lock)
         os.ftruncate(temporary, 0)  # if their process was killed, it has left their endpoints
         os.close(temporary)
-        if find_original(home) is None:
-            record_identity(home)
+        if find_original_repository(home) is None:
+            record_folder_identity(home)
         yield
     finally:
         os.ftruncate(lock, 0)
@@ -88,10 +90,10 @@ async def stop_up_process(home: Home, clock: Clock) -> None:
 
 
 def fork_to_background() -> Callable[[Path], None]:
-    """Continue in a new process and session. Call this before an event loop runs.
+    """Fork, and continue in the child process in a new session. Call this before an event loop runs.
 
-    The new process still prints to the terminal, while the old one waits there and forwards Ctrl-C. So the user sees
-    the startup, and gets the exit code if it fails. Return, in the new process only, a function that releases the
+    The child still prints to the terminal, while the parent waits and forwards Ctrl-C. So the user sees the startup,
+    and gets the exit code if the startup fails. Only the child returns. Its result is a function that releases the
     terminal and sends all further output to a file.
     """
     sys.stdout.flush()

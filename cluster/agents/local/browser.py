@@ -1,4 +1,5 @@
-"""Opens the page in the user's browser, without putting its token into a command line, which every user can read.
+"""Opens SWOOSH's web page in the user's browser, without putting the page's token into a command line, which every user
+of the machine can read.
 
 The browser is given a file that only the user can read, and that file redirects to the page. Jupyter does the same.
 """

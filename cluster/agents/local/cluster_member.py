@@ -1,7 +1,8 @@
-"""What `swoosh agent --key` does: it takes a seat in the councils of a cluster's projects, with one key for all.
+"""Implements `swoosh agent --key`, which takes a seat in the councils of a cluster's projects, using one key for all
+projects.
 
-It needs no checkout. Each project gets a clone in the user's cache, and agents of its own. They start once the project
-has work and a seat for this key.
+The command needs no checkout. Each project gets a clone in the user's cache, and agents of its own. Those agents start
+once the project has work and a seat for the key.
 """
 
 from __future__ import annotations
@@ -24,13 +25,16 @@ from swoosh.client.client import RESYNC_EVENT_ID
 
 LOOK_SECONDS, RETRY_SECONDS = 60.0, 2.0
 """How often the councils without a seat for this key are read again, and how soon after the cluster was away."""
-_AWAKENING_PREFIXES = ("COUNCIL_", "TASKS_ADDED", "TASK_REOPENED")
-"""The transitions after which a project may need a member that it did not need before."""
+_MEMBER_NEEDED_TRANSITION_PREFIXES = ("COUNCIL_", "TASKS_ADDED", "TASK_REOPENED")
+"""Lists the prefixes of the transitions after which a project may newly need a council member."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterAccess:
-    """How to reach a cluster, and which of its projects to serve. If none is named, all are served."""
+    """Says how to reach a cluster, and which of its projects to serve.
+
+    If ``projects`` is empty, all projects are served.
+    """
 
     endpoints: tuple[str, ...]
     key: Key
@@ -39,7 +43,7 @@ class ClusterAccess:
 
 
 @dataclass(slots=True)
-class ClusterMember:
+class CouncilMemberRunner:
     """Serves the councils of one cluster.
 
     Attributes:
@@ -55,7 +59,7 @@ class ClusterMember:
     clock: Clock
     say: Callable[[str], None]
     _candidates: set[str] = field(default_factory=set, init=False)
-    """The projects that may need this member, and in which its agents do not run."""
+    """Holds the projects that may need this council member later, and in which the member's agents are not running."""
     _to_check: set[str] = field(default_factory=set, init=False)
     _has_missed_events: bool = field(default=True, init=False)
     _changed: asyncio.Event = field(default_factory=asyncio.Event, init=False)
@@ -69,19 +73,19 @@ class ClusterMember:
             ClientError: no node responded at the start, or the cluster does not let this caller read.
         """
         async with Client(self.access.endpoints, key=self.access.key, token=self.access.token) as client:
-            name = await _read_own_name(client)
+            name = await _read_own_agent_name(client)
             self.say(f"{name} waits for a council that has {f'the role {self.role}' if self.role else 'a role'} free.")
             try:
-                await run_until_first_ends(self._watch(client), self._join_councils(client, name))
+                await run_until_first_ends(self._watch_project_events(client), self._join_councils(client, name))
             finally:
                 await cancel_and_wait(list(self._serving.values()))
 
-    async def _watch(self, client: Client) -> None:
+    async def _watch_project_events(self, client: Client) -> None:
         async for event in client.watch("*", after=RESYNC_EVENT_ID):
             if not event.id:  # the stream has just begun, or has a gap
                 self._has_missed_events = True
                 self._changed.set()
-            elif event.transition.startswith(_AWAKENING_PREFIXES):
+            elif event.transition.startswith(_MEMBER_NEEDED_TRANSITION_PREFIXES):
                 self._to_check.add(event.project)
                 self._changed.set()
 
@@ -110,13 +114,16 @@ class ClusterMember:
             is_wanted = not self.access.projects or project in self.access.projects
             try:
                 if is_wanted and project not in self._serving and await self._needs_member(client, project, name):
-                    self._serving[project] = asyncio.ensure_future(self._serve(client, project))
+                    self._serving[project] = asyncio.ensure_future(self._run_project_agents(client, project))
             except Unavailable:
                 self._to_check.add(project)
                 raise
 
     async def _needs_member(self, client: Client, project: str, name: str) -> bool:
-        """Return whether a project has work, and a seat for this key. Remember it if it may have a seat later."""
+        """Return whether ``project`` has unfinished work, and a council seat that this key can take.
+
+        If the project has work but no free seat, remember it as a candidate to check again later.
+        """
         self._candidates.discard(project)
         try:
             board = (await Board(client, project).excerpt()).board
@@ -130,17 +137,20 @@ class ClusterMember:
             return False
         return True
 
-    async def _serve(self, client: Client, project: str) -> None:
-        """Run the agents for one project. After an error, it is looked at again. Agents that quit stay away."""
+    async def _run_project_agents(self, client: Client, project: str) -> None:
+        """Run this member's agents for one project.
+
+        After an error, the project is checked again later. Agents that end by themselves are not restarted.
+        """
         try:
-            await self.run_agents(await self._open_home(client, project))
+            await self.run_agents(await self._open_project_clone(client, project))
         except (RepositoryError, OSError, ValueError, ClientError) as error:
             self.say(f"{project}: {error}")
             await self.clock.sleep(LOOK_SECONDS)
             self._candidates.add(project)
             del self._serving[project]
 
-    async def _open_home(self, client: Client, project: str) -> Home:
+    async def _open_project_clone(self, client: Client, project: str) -> Home:
         state = await client.state(project, projection=["Meta"])
         if not (state and (repository := state.projection["Meta"]["Repository"])):
             raise ValueError("the project names no repository, so no agent can work on it")
@@ -154,7 +164,7 @@ def _has_council(phases: Mapping[str, str]) -> bool:
     return phases.get("Council", "PLAN_ROLES") != "PLAN_ROLES" and phases.get("Lifecycle") != "TERMINATED"
 
 
-async def _read_own_name(client: Client) -> str:
+async def _read_own_agent_name(client: Client) -> str:
     identity = (await read_identities(client)).get(client.principal)
     if identity is None or identity.revoked or "agent" not in identity.roles:
         command = f"swoosh identity add NAME {client.principal} --role agent --key admin.pem"

@@ -1,4 +1,4 @@
-"""Gives the project of `swoosh up` a council that works on its board, or takes the council away."""
+"""Gives the project of `swoosh up` a council that works on its task board, or removes the project's council."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.agents.councils.roles import DEFAULT_ROLES, Roles
-from cluster.agents.local.project import require_stored
+from cluster.agents.councils.roles import DEFAULT_ROLES, CouncilRoleSet
+from cluster.agents.local.project import require_options_stored
 from cluster.agents.policy.text import format_name_list, to_short_line
 from cluster.agents.receipts.registry import read_identities
 from swoosh import limits
@@ -21,29 +21,33 @@ from swoosh.state import Council
 
 @dataclass(frozen=True, slots=True)
 class CouncilOptions:
-    """What the user has said. ``wanted`` is True for --council, False for --no-council, and None to keep what is.
+    """Holds the user's command-line options for the council.
 
-    ``roles`` are those of a role file. Without them, a council keeps its roles, and a new one gets the default ones.
+    ``wanted`` is True for --council, False for --no-council, and None to keep the current setting.
+
+    ``roles`` come from a role file. Without them, an existing council keeps its roles, and a new council gets the
+    default roles.
     """
 
     wanted: bool | None = None
-    roles: Roles | None = None
+    roles: CouncilRoleSet | None = None
 
 
-async def settle_council(
+async def apply_council_options(
     board: Board, options: CouncilOptions, named_roles: Collection[str], say: Callable[[str], None]
 ) -> None:
-    """Record what the options ask for. ``named_roles`` are those for which the user has chosen an agent.
+    """Create, change or dissolve the project's council as ``options`` ask.
 
-    Raises:
-        ValueError: the council lacks one of the named roles, or the cluster has refused a step.
+    ``named_roles`` are the roles for which the user has chosen an agent.
+
+    Raise ``ValueError`` if the council lacks one of the named roles, or if the cluster refuses a step.
     """
     current = (await board.excerpt()).board.council
     if not (current if options.wanted is None else options.wanted):
         if named_roles:
             raise ValueError("--role chooses the agent for a role of a council; add --council")
         if current:
-            await _dissolve(board, current)
+            await _dissolve_council(board, current)
             say("The board works without its council from now on.")
         return
     state = await board.client.state(board.project, projection=["Council"])
@@ -53,33 +57,36 @@ async def settle_council(
     names = roles.names if roles else list_claimable_roles(council)
     if unknown := [role for role in named_roles if role not in names]:
         raise ValueError(
-            f"--role {to_short_line(unknown[0])}: the council has no such role; it has {format_name_list(names, limits.ROLES_MAX)}"
+            f"--role {to_short_line(unknown[0])}: the council has no such role; "
+            f"it has {format_name_list(names, limits.ROLES_MAX)}"
         )
     if not current:
-        await _propose(board, "--council", "COUNCIL_BOARD_SET", {"on_board": True})
-    if options.wanted and roles and not _has_roles(council, roles):
+        await _propose_or_raise(board, "--council", "COUNCIL_BOARD_SET", {"on_board": True})
+    if options.wanted and roles and not _has_exactly_these_roles(council, roles):
         if council.members:
-            await _propose(board, "--roles", "COUNCIL_REELECTION_CALLED", {"reason": "the role file has changed"})
+            await _propose_or_raise(
+                board, "--roles", "COUNCIL_REELECTION_CALLED", {"reason": "the role file has changed"}
+            )
             say("The roles have changed, so the council is elected again. No work is lost.")
         inputs = roles.build_election_inputs(await read_identities(board.client))
-        await _propose(board, "the council's roles", "COUNCIL_PROFILES_LOADED", inputs)
+        await _propose_or_raise(board, "the council's roles", "COUNCIL_PROFILES_LOADED", inputs)
 
 
-async def _dissolve(board: Board, council: BoardCouncil) -> None:
+async def _dissolve_council(board: Board, council: BoardCouncil) -> None:
     reason = {"reason": "the board works without a council"}
     if council.plan:
-        await _propose(board, "--no-council", "EXECUTION_PLAN_CHANGED", reason)
+        await _propose_or_raise(board, "--no-council", "EXECUTION_PLAN_CHANGED", reason)
     if council.has_election_begun:
-        await _propose(board, "--no-council", "COUNCIL_REELECTION_CALLED", {**reason, "end_formation": True})
-    await _propose(board, "--no-council", "COUNCIL_BOARD_SET", {"on_board": False})
+        await _propose_or_raise(board, "--no-council", "COUNCIL_REELECTION_CALLED", {**reason, "end_formation": True})
+    await _propose_or_raise(board, "--no-council", "COUNCIL_BOARD_SET", {"on_board": False})
 
 
-def _has_roles(council: Council, roles: Roles) -> bool:
+def _has_exactly_these_roles(council: Council, roles: CouncilRoleSet) -> bool:
     required = tuple(each.role for each in roles.required)
     descriptions = (council.formation and council.formation.descriptions) or ()
     return council.planned_roles == required and set(descriptions) == {*roles.required, *roles.optional}
 
 
-async def _propose(board: Board, options: str, transition: str, inputs: dict[str, Any]) -> None:
+async def _propose_or_raise(board: Board, options: str, transition: str, inputs: dict[str, Any]) -> None:
     outcome = await board.client.propose(transition, project=board.project, inputs=inputs, on_stale="resubmit")
-    require_stored(options, outcome)
+    require_options_stored(options, outcome)

@@ -1,7 +1,7 @@
 """Handles accepted work for `swoosh up`: it merges the work, or opens pull requests and syncs the issues.
 
-The merger follows the project's delivery rule by itself. This module gives it a forge whenever the rule and a token
-allow that.
+The merger follows the project's delivery rule by itself. This module gives the merger a forge client whenever the rule
+asks for a forge and a token is available.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from msgspec.structs import replace
 from cluster.agents.checks.running import store_check_timeout
 from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.forges.discovery import LABEL, find_remote
+from cluster.agents.forges.discovery import TASK_ISSUE_LABEL, find_forge_remote
 from cluster.agents.forges.interface import Forge
-from cluster.agents.forges.policy.polling import poll_seconds
+from cluster.agents.forges.policy.polling import compute_poll_interval_seconds
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.local import project
 from cluster.agents.local.forge_use import ForgeConnector, is_set_by_forge_option
@@ -37,7 +37,7 @@ from swoosh.state import Delivery, TaskRules
 
 
 class DeliveryRunner:
-    """Runs the merger, and with a forge also the issue sync."""
+    """Runs the merger for `swoosh up`. If a forge is in use, it also runs the sync of issues and tasks."""
 
     def __init__(
         self,
@@ -59,7 +59,7 @@ class DeliveryRunner:
 
     @property
     def is_following_blocked(self) -> bool:
-        """Return whether the merger is blocked from following the user's branch."""
+        """Return whether the merger currently cannot make the target branch follow the user's branch."""
         return self._merger is not None and self._merger.is_following_blocked
 
     def notices(self) -> Iterator[UserNotice]:
@@ -82,7 +82,8 @@ class DeliveryRunner:
     async def run(self, rule: Delivery | None, *, compare_first: bool) -> None:
         """Run the merger and the issue sync until cancelled.
 
-        ``rule`` is the delivery rule that the user has been told about.
+        ``rule`` is the delivery rule that the user has already been told about, so only changes to it are announced.
+        With ``compare_first``, first catch up with what people did at the forge, and only then set ``has_compared``.
         """
         store_check_timeout(self._use.home, self._check_seconds)
         while True:
@@ -103,7 +104,7 @@ class DeliveryRunner:
                     self._clock,
                     self._say,
                     is_on_base_branch=merger.base_branch.is_on_base_branch,
-                    label=LABEL,
+                    label=TASK_ISSUE_LABEL,
                 )
                 if forge
                 else None
@@ -130,10 +131,13 @@ class DeliveryRunner:
         return self._use.get_client_for_rule(rule) if self._use.home.remote else None
 
     async def _wait_for_rule_change(self, rule: Delivery | None, forge: Forge | None) -> Delivery | None:
-        """Wait until the delivery rule changes or a token is found for it, and return the current rule."""
+        """Wait until the project's delivery rule differs from ``rule``, or a forge client becomes available for it.
+
+        Return the current rule.
+        """
         began = self._clock.monotonic()
         while True:
-            await self._clock.sleep(poll_seconds(self._clock.monotonic() - began))
+            await self._clock.sleep(compute_poll_interval_seconds(self._clock.monotonic() - began))
             with suppress(ClientError):
                 current = (await self._board.read()).rules.delivery or None
                 await self._use.connect_if_required(current)
@@ -162,7 +166,7 @@ async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callabl
     if rule != stored:
         option = "--no-forge" if rule is None else "--forge" if use.options.stacks is None else "--stack"
         steps = board if use.options.stacks else CompatibleBoard(board.client, board.project)  # a default may give way
-        project.require_stored(option, await steps.set_delivery(rule))
+        project.require_options_stored(option, await steps.set_delivery(rule))
         rule = (await board.read()).rules.delivery or None
         if rule is None:
             say(_format_forge_disabled_message(before))
@@ -172,7 +176,7 @@ async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callabl
         use.forget_saved_settings()
     await use.connect_if_required(rule, before.rules.base)
     if is_set_by_forge_option(rule) and not use.home.remote:
-        remote = await find_remote(use.home.git_folder, "", before.rules.base)
+        remote = await find_forge_remote(use.home.git_folder, "", before.rules.base)
         use.home = await share_branches(use.home, say, remote.name)
     return replace(before.rules, delivery=rule or UNSET)
 
@@ -196,7 +200,9 @@ def format_missing_forge_warning(use: ForgeConnector, rule: Delivery | None) -> 
 
 
 def _format_forge_disabled_message(board: BoardSnapshot) -> str:
-    """Explain what happens to the open pull requests when SWOOSH goes back to merging by itself."""
+    """Return the message for --no-forge, which says that SWOOSH merges accepted work itself again, and what happens
+    to the open pull requests.
+    """
     text = f"Accepted work is merged into {board.rules.target} again, and issues are no longer followed."
     if urls := [task.open_pull_request.url for task in board.tasks.values() if task.open_pull_request]:
         text += (

@@ -1,7 +1,8 @@
 """Manages the file through which other commands find a running `swoosh dev`.
 
-The file is a named cluster, ``~/.config/swoosh/@dev.toml``. So ``--cluster @dev`` reads it, and sandboxes hide the keys
-that it points to. It is valid only while `swoosh dev` has it locked, so the file of a killed process is never used.
+The file is the named cluster ``~/.config/swoosh/@dev.toml``. So ``--cluster @dev`` reads the file, and sandboxes hide
+the keys that it points to. The file is valid only while `swoosh dev` has it locked, so the file of a killed process is
+never used.
 """
 
 from __future__ import annotations
@@ -20,17 +21,19 @@ DEV_NOT_RUNNING_MESSAGE = "`swoosh dev` is not running; start it in another term
 
 
 class DevAlreadyRunning(Exception):
-    """Signals that another `swoosh dev` of this user has locked the record."""
+    """Signals that another `swoosh dev` of this user is running, and has locked the file ``@dev.toml``."""
 
 
 class DevRecordWriter:
-    """Writes the record for the `swoosh dev` that holds its lock."""
+    """Writes the file ``@dev.toml`` for the `swoosh dev` process that holds the file's lock."""
 
     def __init__(self, lock: int) -> None:
         self._lock = lock
 
     def publish(self, endpoints: Sequence[str], key: Path) -> None:
-        """Write the cluster's endpoints and the path of its key file, so that other commands can use it."""
+        """Write the cluster's endpoints and the path of its key file, so that other commands can use the
+        development cluster.
+        """
         values = {"endpoints": endpoints, "key": str(key)}
         lines = (f"{name} = {json.dumps(value, ensure_ascii=False)}\n" for name, value in values.items())
         os.write(self._lock, "".join(["# This file counts only while `swoosh dev` runs.\n", *lines]).encode())
@@ -38,13 +41,11 @@ class DevRecordWriter:
 
 @contextmanager
 def claim_dev_record() -> Iterator[DevRecordWriter]:
-    """Lock the record during the block, so that this is the user's only `swoosh dev`.
+    """Lock the file ``@dev.toml`` during the block, so that this process is the user's only `swoosh dev`.
 
-    The record starts empty, and is removed afterwards.
+    The file starts empty, and is removed afterwards.
 
-    Raises:
-        DevAlreadyRunning: another one is running.
-        OSError: the file cannot be written.
+    Raise ``DevAlreadyRunning`` if another `swoosh dev` is running, and ``OSError`` if the file cannot be written.
     """
     path = _dev_record_path()
     lock = _acquire_record_lock(path)

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from cluster.agents.adapters.registry import ADAPTERS_BY_NAME, create_adapter
 from cluster.agents.adapters.structured import CodingAgent
-from cluster.agents.connecting import is_stopped, open_client
+from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client
 from cluster.agents.copies import CopiedRepositoryError
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home, find_home
@@ -41,8 +41,11 @@ _INSTALL_GIT_ADVICE = (
 )
 
 
-class Severity(StrEnum):
-    """Says how serious a finding is. With a problem, agents cannot work; with a warning, they can."""
+class DoctorSeverity(StrEnum):
+    """Says how serious a finding of `swoosh doctor` is.
+
+    A problem keeps agents from working, whereas a warning does not.
+    """
 
     OK = "ok"
     WARNING = "warning"
@@ -54,7 +57,7 @@ class DoctorFinding:
     """Holds the result of checking one topic. For a warning or a problem, ``text`` ends with what to do."""
 
     topic: str
-    level: Severity
+    level: DoctorSeverity
     text: str
 
 
@@ -63,20 +66,20 @@ async def run_diagnostics(
 ) -> list[DoctorFinding]:
     """Check this machine and the repository that contains ``folder``, and return all findings.
 
-    With ``agent``, a value of ``--agent``, check only that agent instead of all installed ones. Check the forge if
-    ``forge`` is given, or if this clone has used one.
+    If ``agent``, a value of ``--agent``, is given, check only that agent instead of all installed agents. Check the
+    forge if ``forge`` is given, or if this clone has used a forge before.
     """
     found, home = [await _check_git(clock)], None
-    if found[0].level is Severity.OK:
+    if found[0].level is DoctorSeverity.OK:
         try:
             home = await find_home(folder)
             found.append(await _check_repository(home))
         except GitError as error:
-            found.append(DoctorFinding("repository", Severity.WARNING, str(error)))
+            found.append(DoctorFinding("repository", DoctorSeverity.WARNING, str(error)))
     if home and (forge or forge_settings_path(home).exists()):  # first, since it takes the token out of the environment
         found.append(await _check_forge(home, forge or ForgeOptions(), clock))
     on_sandbox, checkout = await _check_sandbox(), home.top if home else None
-    mode = SandboxMode.PROTECT if on_sandbox.level is Severity.OK else SandboxMode.OFF
+    mode = SandboxMode.PROTECT if on_sandbox.level is DoctorSeverity.OK else SandboxMode.OFF
     agents = (
         await _check_installed_agents(checkout, mode, clock)
         if agent is None
@@ -88,44 +91,44 @@ async def run_diagnostics(
 
 async def _check_git(clock: Clock) -> DoctorFinding:
     if shutil.which("git") is None:
-        return DoctorFinding("git", Severity.PROBLEM, f"git is not installed; {_INSTALL_GIT_ADVICE}")
+        return DoctorFinding("git", DoctorSeverity.PROBLEM, f"git is not installed; {_INSTALL_GIT_ADVICE}")
     succeeded, version_output = await run_probe_command(clock, "git", "--version")
     if not succeeded or not (version := _VERSION_PATTERN.search(version_output)):
         return DoctorFinding(
             "git",
-            Severity.PROBLEM,
+            DoctorSeverity.PROBLEM,
             f"git does not start ({to_short_line(sanitize_text(version_output))}); {_INSTALL_GIT_ADVICE}",
         )
     if (int(version[1]), int(version[2])) < GIT_VERSION_MIN:
-        return DoctorFinding("git", Severity.PROBLEM, f"version {version[0]} is too old; {_INSTALL_GIT_ADVICE}")
-    return DoctorFinding("git", Severity.OK, f"version {version[0]}")
+        return DoctorFinding("git", DoctorSeverity.PROBLEM, f"version {version[0]} is too old; {_INSTALL_GIT_ADVICE}")
+    return DoctorFinding("git", DoctorSeverity.OK, f"version {version[0]}")
 
 
 async def _check_repository(home: Home) -> DoctorFinding:
     if await Git(home.top).resolve("HEAD") is None and not home.remote:
         text = f"{home.top} has no commit yet; make one with `git commit --allow-empty -m Begin`"
-        return DoctorFinding("repository", Severity.PROBLEM, text)
-    return DoctorFinding("repository", Severity.OK, str(home.top))
+        return DoctorFinding("repository", DoctorSeverity.PROBLEM, text)
+    return DoctorFinding("repository", DoctorSeverity.OK, str(home.top))
 
 
 async def _check_forge(home: Home, options: ForgeOptions, clock: Clock) -> DoctorFinding:
     try:
         return DoctorFinding(
             "forge",
-            Severity.OK,
+            DoctorSeverity.OK,
             describe_forge_connection(
                 *await ForgeConnector(home, options, clock).check_access(read_last_base_branch(home))
             ),
         )
     except FORGE_SETUP_ERRORS as error:
-        return DoctorFinding("forge", Severity.PROBLEM, str(error))
+        return DoctorFinding("forge", DoctorSeverity.PROBLEM, str(error))
 
 
 async def _check_sandbox() -> DoctorFinding:
     messages: list[str] = []
     if await sandbox.choose_sandbox_mode(None, SandboxMode.PROTECT, messages.append) is SandboxMode.OFF:
-        return DoctorFinding("sandbox", Severity.WARNING, messages[0])
-    return DoctorFinding("sandbox", Severity.OK, "bubblewrap works")
+        return DoctorFinding("sandbox", DoctorSeverity.WARNING, messages[0])
+    return DoctorFinding("sandbox", DoctorSeverity.OK, "bubblewrap works")
 
 
 # --- agents -----------------------------------------------------------------------------------------------------------
@@ -135,18 +138,20 @@ async def _check_installed_agents(checkout: Path | None, mode: SandboxMode, cloc
     """Return one finding for each installed agent. Report a problem only if none of them is ready."""
     installed = [agent for agent in ADAPTERS_BY_NAME.values() if shutil.which(agent.name)]
     found = await asyncio.gather(*(_check_agent(agent(agent.name), checkout, mode, clock) for agent in installed))
-    if any(each.level is Severity.OK for each in found):
+    if any(each.level is DoctorSeverity.OK for each in found):
         return found
     if found:
         return [
             *found,
-            DoctorFinding("agents", Severity.PROBLEM, "none of the installed agents is ready; fix one of them"),
+            DoctorFinding("agents", DoctorSeverity.PROBLEM, "none of the installed agents is ready; fix one of them"),
         ]
     commands = ", ".join(map(_format_install_command, ADAPTERS_BY_NAME.values()))
     other = "To check an agent that speaks ACP, use `swoosh doctor --agent 'acp COMMAND'`"
     return [
         DoctorFinding(
-            "agents", Severity.PROBLEM, f"no coding agent is on the PATH; install one of them: {commands}. {other}"
+            "agents",
+            DoctorSeverity.PROBLEM,
+            f"no coding agent is on the PATH; install one of them: {commands}. {other}",
         )
     ]
 
@@ -159,12 +164,18 @@ async def _check_chosen_agent(spec: str, checkout: Path | None, mode: SandboxMod
         adapter = create_adapter(spec)
         if isinstance(adapter, CodingAgent):
             found = await _check_agent(adapter, checkout, mode, clock)
-            return found if found.level is Severity.OK else DoctorFinding(found.topic, Severity.PROBLEM, found.text)
+            return (
+                found
+                if found.level is DoctorSeverity.OK
+                else DoctorFinding(found.topic, DoctorSeverity.PROBLEM, found.text)
+            )
         if isinstance(adapter, AcpAdapter) and (why := await diagnose_handshake(adapter, clock)):
-            return DoctorFinding(adapter.name, Severity.PROBLEM, why)
+            return DoctorFinding(adapter.name, DoctorSeverity.PROBLEM, why)
     except (OSError, ValueError) as error:
-        return DoctorFinding("agents", Severity.PROBLEM, str(error))
-    return DoctorFinding(adapter.name, Severity.OK, "it speaks the Agent Client Protocol, and has begun a session")
+        return DoctorFinding("agents", DoctorSeverity.PROBLEM, str(error))
+    return DoctorFinding(
+        adapter.name, DoctorSeverity.OK, "it speaks the Agent Client Protocol, and has begun a session"
+    )
 
 
 async def _check_agent(agent: CodingAgent, checkout: Path | None, mode: SandboxMode, clock: Clock) -> DoctorFinding:
@@ -174,7 +185,7 @@ async def _check_agent(agent: CodingAgent, checkout: Path | None, mode: SandboxM
             f"{agent.title} does not start ({to_short_line(sanitize_text(version_output))}); install it again: "
             f"{_format_install_command(agent)}"
         )
-        return DoctorFinding(agent.name, Severity.WARNING, text)
+        return DoctorFinding(agent.name, DoctorSeverity.WARNING, text)
     version, tested = _VERSION_PATTERN.search(version_output), agent.package.rpartition("@")[2]
     title = f"{agent.title} {version[0]}" if version else agent.title
     if not version or version[0] != tested:
@@ -182,11 +193,11 @@ async def _check_agent(agent: CodingAgent, checkout: Path | None, mode: SandboxM
     try:
         sandbox_warning = await probe_own_sandbox(agent, checkout, mode, clock)
     except RepositoryError as error:
-        return DoctorFinding(agent.name, Severity.WARNING, str(error))
+        return DoctorFinding(agent.name, DoctorSeverity.WARNING, str(error))
     if await _has_login(agent, clock):
         text = to_one_line(f"{title} has a login or a key, and is paid for by {agent.detect_account(checkout).text}")
-        return DoctorFinding(agent.name, Severity.OK, f"{text}. {sandbox_warning}" if sandbox_warning else text)
-    return DoctorFinding(agent.name, Severity.WARNING, f"{title} shows no login. {agent.login}")
+        return DoctorFinding(agent.name, DoctorSeverity.OK, f"{text}. {sandbox_warning}" if sandbox_warning else text)
+    return DoctorFinding(agent.name, DoctorSeverity.WARNING, f"{title} shows no login. {agent.login}")
 
 
 async def _has_login(agent: CodingAgent, clock: Clock) -> bool:
@@ -213,24 +224,24 @@ async def _check_cluster(home: Home | None, clock: Clock) -> DoctorFinding:
         usual = range(node_ports.FIRST_PORT + 1, node_ports.LAST_PORT, node_ports.PORTS_APART)
         if all(is_port_in_use(("127.0.0.1", port)) for port in usual):
             return DoctorFinding(
-                "cluster", Severity.PROBLEM, "all usual ports are in use; choose one with `swoosh up --port N`"
+                "cluster", DoctorSeverity.PROBLEM, "all usual ports are in use; choose one with `swoosh up --port N`"
             )
-        return DoctorFinding("cluster", Severity.OK, "there is none yet, and `swoosh up` has free ports for one")
+        return DoctorFinding("cluster", DoctorSeverity.OK, "there is none yet, and `swoosh up` has free ports for one")
     try:
-        if is_stopped(home) and not home.is_up:
+        if are_own_nodes_stopped(home) and not home.is_up:
             return _check_node_ports(home)
         member = home.membership()
-        async with open_client(home, home.key(), Policy(budget=CLUSTER_PROBE_TIMEOUT_SECONDS)) as client:
+        async with open_repository_client(home, home.key(), Policy(budget=CLUSTER_PROBE_TIMEOUT_SECONDS)) as client:
             await client.state(member.project, projection=["Meta"])
     except CopiedRepositoryError as error:
-        return DoctorFinding("cluster", Severity.PROBLEM, str(error))
+        return DoctorFinding("cluster", DoctorSeverity.PROBLEM, str(error))
     except ClientError as error:
         advice = f"see the logs in {home.nodes_folder}" if home.nodes_folder.exists() else "ask who runs it"
-        return DoctorFinding("cluster", Severity.PROBLEM, f"the cluster does not answer ({error}); {advice}")
+        return DoctorFinding("cluster", DoctorSeverity.PROBLEM, f"the cluster does not answer ({error}); {advice}")
     except (OSError, ValueError, KeyError) as error:
         text = f"a file in {home.folder} cannot be read ({error}); restore it from a backup"
-        return DoctorFinding("cluster", Severity.PROBLEM, text)
-    return DoctorFinding("cluster", Severity.OK, f"it answers at {', '.join(member.endpoints)}")
+        return DoctorFinding("cluster", DoctorSeverity.PROBLEM, text)
+    return DoctorFinding("cluster", DoctorSeverity.OK, f"it answers at {', '.join(member.endpoints)}")
 
 
 def _check_node_ports(home: Home) -> DoctorFinding:
@@ -238,12 +249,12 @@ def _check_node_ports(home: Home) -> DoctorFinding:
     if taken := [port for port in needed if is_port_in_use(("127.0.0.1", port))]:
         text = f"another program uses its port {taken[0]}"
         if not listen_address_path(home).exists():
-            return DoctorFinding("cluster", Severity.WARNING, f"{text}; `swoosh up` will choose another one")
+            return DoctorFinding("cluster", DoctorSeverity.WARNING, f"{text}; `swoosh up` will choose another one")
         return DoctorFinding(
-            "cluster", Severity.PROBLEM, f"{text}; stop it, or choose another one with `swoosh up --port N`"
+            "cluster", DoctorSeverity.PROBLEM, f"{text}; stop it, or choose another one with `swoosh up --port N`"
         )
     return DoctorFinding(
-        "cluster", Severity.OK, f"it is stopped, and its ports are free: {', '.join(map(str, needed))}"
+        "cluster", DoctorSeverity.OK, f"it is stopped, and its ports are free: {', '.join(map(str, needed))}"
     )
 
 
@@ -251,21 +262,23 @@ def _check_workspace_ports() -> DoctorFinding:
     try:
         ports.reserve_port_range().release()
     except RepositoryError as error:
-        return DoctorFinding("ports", Severity.PROBLEM, str(error))
-    return DoctorFinding("ports", Severity.OK, f"workspaces find free ones between {ports.FIRST} and {ports.LAST}")
+        return DoctorFinding("ports", DoctorSeverity.PROBLEM, str(error))
+    return DoctorFinding(
+        "ports", DoctorSeverity.OK, f"workspaces find free ones between {ports.FIRST} and {ports.LAST}"
+    )
 
 
 def _check_machine_resources(folder: Path) -> Iterator[DoctorFinding]:
     if why := resources.describe_disk_shortage([folder, Path.home()]):
-        yield DoctorFinding("resources", Severity.PROBLEM, why)
+        yield DoctorFinding("resources", DoctorSeverity.PROBLEM, why)
     elif (available := system.measure_available_memory()) < memory.DEFAULT_ATTEMPT_BYTES:
         text = f"only {memory.format_memory_size(available)} of memory are free, so agents may have to take turns"
-        yield DoctorFinding("resources", Severity.WARNING, f"{text}; close other programs")
+        yield DoctorFinding("resources", DoctorSeverity.WARNING, f"{text}; close other programs")
     else:
-        yield DoctorFinding("resources", Severity.OK, "there is enough disk space and memory to start")
+        yield DoctorFinding("resources", DoctorSeverity.OK, "there is enough disk space and memory to start")
     if not system.can_sync_durably(folder):
         text = f"the volume of {folder} may lose written data in a power cut; move the repository to a local disk"
-        yield DoctorFinding("disk", Severity.WARNING, text)
+        yield DoctorFinding("disk", DoctorSeverity.WARNING, text)
     if not system.IS_LINUX:
         text = "SWOOSH is written for macOS but has not yet been run on it; try it on a copy of your repository first"
-        yield DoctorFinding("system", Severity.WARNING, text)
+        yield DoctorFinding("system", DoctorSeverity.WARNING, text)

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from cluster.agents.forges.discovery import LABEL
+from cluster.agents.forges.discovery import TASK_ISSUE_LABEL
 from cluster.agents.home import find_home
 from cluster.agents.local import project, records
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions, describe_forge_connection
-from cluster.agents.local.plan_checkout import PlanCheckout
+from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.policy.text import to_short_line
 from cluster.runtime.clock import Clock
@@ -28,7 +28,7 @@ async def preview_plan_changes(
         RepositoryError: there is no repository.
     """
     home = await find_home(repository)
-    plans = await PlanSync.read(await PlanCheckout.from_home(home, tag), paths, base, clock)
+    plans = await PlanSync.read(await GitPlanFiles.from_home(home, tag), paths, base, clock)
     lines = plans.describe_parsing(all_notes=True)
     if not home.cluster_file.exists():
         return [*lines, *plans.preview({})]
@@ -52,12 +52,14 @@ async def preview_forge_changes(repository: Path, base: str | None, options: For
     home = await find_home(repository)
     base = base or records.read_last_base_branch(home) or await project.choose_default_base(home, None)
     connection, found = await ForgeConnector(home, options, clock).check_access(base)
-    issues = await connection.forge.list_labelled_issues(LABEL) if found.has_issues else []
+    issues = await connection.forge.list_labelled_issues(TASK_ISSUE_LABEL) if found.has_issues else []
     lines = [
         f"Forge: {describe_forge_connection(connection, found)}.",
         f"Pull requests would go to {base or found.default_branch}.",
     ]
     if not issues:
-        return [*lines, f"No open issue has the label {LABEL}."]
-    lines.append(f"These issues have the label {LABEL}. Each becomes a task if a person with rights has put it on:")
+        return [*lines, f"No open issue has the label {TASK_ISSUE_LABEL}."]
+    lines.append(
+        f"These issues have the label {TASK_ISSUE_LABEL}. Each becomes a task if a person with rights has put it on:"
+    )
     return [*lines, *(f"  #{each.number} {to_short_line(each.title)}" for each in issues)]

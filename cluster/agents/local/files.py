@@ -13,7 +13,7 @@ def commands_lock_path(home: Home) -> Path:
 
 
 def former_nodes_folder(home: Home) -> Path:
-    """Return the folder that keeps the repository's own nodes as they were before `swoosh move`."""
+    """Return the folder to which `swoosh move` renames the folder of the repository's former nodes."""
     return home.folder / "cluster-before-move"
 
 
@@ -30,7 +30,8 @@ def run_record_path(home: Home) -> Path:
 def no_check_marker_path(home: Home) -> Path:
     """Return the path of the marker file that ``--check ''`` creates.
 
-    The board cannot tell a disabled check from one that was never set.
+    The marker is needed because the board cannot tell a check that the user has disabled from a check that was never
+    set.
     """
     return home.folder / "no-check"
 

@@ -1,7 +1,8 @@
-"""Manages one clone's use of its forge: the first start with --forge, the saved settings, and the project's rule.
+"""Manages one clone's use of its forge: the first start with --forge, the saved settings, and the project's delivery
+rule.
 
-A rule in the log says whether work is delivered as pull requests. The locations of the forge and the token are local to
-this clone, and are never taken from the log.
+The delivery rule in the cluster's log says whether work is delivered as pull requests. The locations of the forge and
+the token are local to this clone, and are never taken from the log.
 """
 
 from __future__ import annotations
@@ -14,11 +15,11 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.forges import discovery
-from cluster.agents.forges.address import parse_remote
+from cluster.agents.forges.address import parse_remote_url
 from cluster.agents.forges.discovery import ForgeConnection, GitRemote
 from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
 from cluster.agents.forges.policy.items import ForgeRepository
-from cluster.agents.forges.tokens import HostChosenBy, TokenFinder, guard_tokens
+from cluster.agents.forges.tokens import HostChosenBy, TokenFinder, hide_forge_tokens
 from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
@@ -31,7 +32,7 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import Delivery, ForgeKind
 
 FORGE_SETUP_ERRORS = (RepositoryError, OSError, ValueError)
-"""These exceptions mean that a forge cannot be used. Their text says what to do."""
+"""Lists the exceptions which mean that a forge cannot be used. Their messages tell the user what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +50,9 @@ class ForgeOptions:
 
 
 class SavedForgeSettings(msgspec.Struct, frozen=True):
-    """Holds the forge settings that later starts need, even while the forge is down.
+    """Holds the forge settings that later starts of `swoosh up` need, even while the forge is down.
 
-    They are valid only while the remote stays at ``origin``.
+    The settings are valid only while the git remote's scheme and host still equal ``origin``.
     """
 
     origin: str
@@ -61,7 +62,10 @@ class SavedForgeSettings(msgspec.Struct, frozen=True):
 
 
 class ForgeConnector:
-    """Connects a clone to its forge. ``home`` changes when the forge's remote becomes the one that machines share."""
+    """Connects a clone to its forge.
+
+    ``home`` is replaced when the forge's git remote becomes the remote through which machines share their branches.
+    """
 
     def __init__(self, home: Home, options: ForgeOptions, clock: Clock) -> None:
         self.home, self.options, self._clock = home, options, clock
@@ -82,7 +86,10 @@ class ForgeConnector:
         return self.connection.address.url if self.connection else None
 
     def get_client_for_rule(self, rule: Delivery | None) -> Forge | None:
-        """Return the forge's client if it is connected and --forge created the rule."""
+        """Return the forge's client if the forge is connected and the delivery ``rule`` was set by --forge.
+
+        Otherwise return None.
+        """
         return self.connection.forge if self.connection and is_set_by_forge_option(rule) else None
 
     async def prepare_start(self, base: str, say: Callable[[str], None]) -> None:
@@ -98,7 +105,7 @@ class ForgeConnector:
         was_known = self.has_saved_settings
         try:
             connection, repository = await self.check_access(base)
-            await discovery.create_label(connection, repository)
+            await discovery.ensure_task_label(connection, repository)
         except (ForgeUnusable, GitRemoteUnavailable) as error:
             if isinstance(error, TokenRefused) or not (was_known and self.connection):
                 raise
@@ -115,7 +122,7 @@ class ForgeConnector:
         """
         connection = await self._connect(await self._find_remote(base), None)
         try:
-            repository = await discovery.check_rights(connection)
+            repository = await discovery.check_token_rights(connection)
         except TokenRefused as error:
             raise TokenRefused(f"{error} It came from {connection.token_origin}.", error.wait_seconds) from None
         await discovery.check_push_access(connection, base, self._clock)
@@ -127,19 +134,23 @@ class ForgeConnector:
             await self._try_to_connect(self._remembered.kind, "")
 
     async def connect_if_required(self, rule: Delivery | None, base: str = "") -> None:
-        """Connect if --forge created the rule and there is no connection yet. Store any failure in
-        ``explain_unaccepted_step``.
+        """Connect to the forge if the delivery ``rule`` was set by --forge and there is no connection yet.
+
+        Store any failure in ``why_not``.
         """
         if rule and is_set_by_forge_option(rule) and self.connection is None:
             await self._try_to_connect(ForgeKind(rule.forge), base)
 
     def forget_saved_settings(self) -> None:
-        """Delete the saved settings so that later starts use no token, unless git needs it for the shared branches."""
+        """Delete the saved forge settings, so that later starts use no token.
+
+        Keep the settings if git needs the token to reach the shared branches.
+        """
         if not (self.connection and self.connection.git_uses_token):
             forge_settings_path(self.home).unlink(missing_ok=True)
 
     async def _try_to_connect(self, kind: ForgeKind, base: str) -> None:
-        guard_tokens()
+        hide_forge_tokens()
         try:
             remote = await self._find_remote(base)
             try:
@@ -150,11 +161,11 @@ class ForgeConnector:
             self.why_not = error
 
     async def _find_remote(self, base: str) -> GitRemote:
-        return await discovery.find_remote(self.home.git_folder, self.home.remote, base)
+        return await discovery.find_forge_remote(self.home.git_folder, self.home.remote, base)
 
     async def _connect(self, remote: GitRemote, kind: ForgeKind | None) -> ForgeConnection:
-        guard_tokens()
-        if self._remembered and self._remembered.origin != parse_remote(await remote.url()).origin:
+        hide_forge_tokens()
+        if self._remembered and self._remembered.origin != parse_remote_url(await remote.url()).origin:
             self._remembered = None
         known, api = self._remembered, self.options.api
         if known and not api:
@@ -174,7 +185,7 @@ class ForgeConnector:
     async def _save_settings(self, remote: GitRemote, kind: ForgeKind) -> None:
         file, known = self._choose_token_file(), self._remembered
         found = SavedForgeSettings(
-            parse_remote(await remote.url()).origin,
+            parse_remote_url(await remote.url()).origin,
             kind,
             self.connection.address.api if self.connection else self.options.api or (known.api if known else None),
             str(file.absolute()) if file and file.is_file() else None,
@@ -187,9 +198,10 @@ class ForgeConnector:
 
 
 def is_set_by_forge_option(rule: Delivery | None) -> bool:
-    """Return whether --forge created this rule.
+    """Return whether the delivery ``rule`` was set by `swoosh up --forge`.
 
-    Under the rule of `swoosh helper --pull-requests`, no token is looked for.
+    Return False for the rule that `swoosh helper --pull-requests` sets, under which `swoosh up` does not look for a
+    token.
     """
     return rule is not None and not rule.reopens
 

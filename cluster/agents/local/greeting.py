@@ -1,6 +1,6 @@
 """Builds the message that `swoosh up` prints when it is ready.
 
-Scripts wait for "is ready", "Take over:" and "Ctrl-C stops".
+Scripts wait for the phrases "is ready", "Take over:" and "Ctrl-C stops" in that message.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import shlex
 from contextlib import suppress
 
 from cluster.agents.adapters.registry import create_adapter, list_installed_agents
-from cluster.agents.forges.discovery import LABEL
+from cluster.agents.forges.discovery import TASK_ISSUE_LABEL
 from cluster.agents.git.command import GitError, git, git_succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
@@ -20,7 +20,7 @@ from cluster.agents.policy.rules import compute_reviewer_count
 from cluster.agents.policy.status.usage import format_budget_limit
 from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.agents.take.untaken import compare_with_target
-from swoosh.board_council import Attendance, BoardCouncil
+from swoosh.board_council import BoardCouncil, SeatAttendance
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskRules
 
@@ -51,9 +51,9 @@ async def build_ready_message(
         'Add a task:   swoosh task add "Say what should be done"' + (f"   ({ready} can begin now)" if ready else ""),
     ]
     if forge and rules.delivery:
-        lines.append(f"Or an issue:  put the label {LABEL} on it at {forge}")
+        lines.append(f"Or an issue:  put the label {TASK_ISSUE_LABEL} on it at {forge}")
     if board.council:
-        lines += _with_council(board.council, agents, sandbox, has_work=bool(board.tasks))
+        lines += _format_council_lines(board.council, agents, sandbox, has_work=bool(board.tasks))
     elif agents:
         reviewers = compute_reviewer_count(agents.count, rules.approvals)
         review = f"{reviewers} to review ({agents.reviewer})" if reviewers else "no reviewer"
@@ -81,16 +81,16 @@ async def build_ready_message(
     return [*lines, f"Type the commands in {home.top}, in another terminal. Ctrl-C stops everything; nothing is lost."]
 
 
-def _with_council(
+def _format_council_lines(
     council: BoardCouncil, agents: AgentOptions | None, sandbox: SandboxMode, *, has_work: bool
 ) -> list[str]:
-    own = agents.for_seats(council) if agents else {}
+    own = agents.assign_agents_to_roles(council) if agents else {}
     kinds = {role: create_adapter(spec).name for role, spec in own.items()}
     roles = ", ".join(f"{seat.role} ({kinds[seat.role]})" if seat.role in own else seat.role for seat in council.seats)
     lines = [f"Council:      {roles}" + (f"; {agents.count} at work at a time; sandbox: {sandbox}" if agents else "")]
     agent = next(iter(list_installed_agents()), "claude")
     for seat in council.seats:
-        if seat.is_required and seat.role not in own and seat.attendance is not Attendance.AVAILABLE:
+        if seat.is_required and seat.role not in own and seat.attendance is not SeatAttendance.AVAILABLE:
             lines.append(f"Take a seat:  swoosh agent --role {shlex.quote(seat.role)} --agent {agent}")
     if not has_work:
         lines.append('Give it work: swoosh plan "Say what you want", or start again with --brief FILE')
@@ -98,7 +98,9 @@ def _with_council(
 
 
 async def format_other_branch_warning(home: Home, rules: TaskRules) -> list[str]:
-    """Return a warning if the user has checked out a branch other than the one on which agents begin."""
+    """Return the lines of a warning if the user has checked out a different branch than the base branch on which
+    agents begin. Otherwise return an empty list.
+    """
     here = await git(home.top, "branch", "--show-current")
     if home.top == home.git_folder or here in ("", rules.base) or here.startswith("swoosh/"):
         return []

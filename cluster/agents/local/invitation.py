@@ -79,7 +79,7 @@ class InvitationToken(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def key(self) -> Key:
-        """Return the invitation's key, which can sign a single step."""
+        """Return the invitation's private key, which can sign only the step that accepts the invitation."""
         return Key.from_seed(self.seed)
 
     @property

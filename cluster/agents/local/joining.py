@@ -1,8 +1,8 @@
 """Joins a clone to a project with an invitation.
 
 Everything that can be checked on this machine is checked before the invitation is used. The new key is on disk before
-the cluster learns of it, and the step's idempotency key is derived from it. So after an interruption at any point, the
-same command finishes the job.
+the cluster learns of it, and the idempotency key of the join step is derived from the new key. So after an interruption
+at any point, running the same command again finishes the join.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ async def join_by_invitation(
     await _verify_pinned_key(invitation, clock)
     with hold_up_lock(home):
         require_no_own_cluster(home)
-        key = home.key_for_invitation(invitation.key.principal)
+        key = home.load_or_create_invitation_key(invitation.key.principal)
         await _accept_invitation(invitation, key, policy)
         token = create_read_token(key, invitation.cluster_id)
         async with Client(invitation.endpoints, token=token, policy=policy) as client:
@@ -111,9 +111,9 @@ async def _find_shared_remote(home: Home, invitation: InvitationToken, named: st
 
 
 async def _verify_pinned_key(invitation: InvitationToken, clock: Clock) -> None:
-    """Raise a ValueError if the server presents a key other than the pinned one.
+    """Raise ``ValueError`` if the server presents a different TLS key than the invitation pins.
 
-    No request would reach such a server anyway; this only says so sooner and more clearly.
+    No request would reach such a server anyway. This check only reports the mismatch sooner and more clearly.
     """
     pinned = {each: pin for each in invitation.endpoints if (pin := extract_pin(each))}
     shown = await asyncio.gather(*(probe_server_key(each, pin, clock) for each, pin in pinned.items()))

@@ -1,4 +1,6 @@
-"""Gives a repository its cluster: one of its own on this machine, or one that runs elsewhere."""
+"""Connects a repository to its cluster, which is either the repository's own cluster on this machine or a cluster
+that runs elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +14,8 @@ from urllib.parse import unquote
 
 from msgspec.structs import replace
 
-from cluster.agents.connecting import is_stopped
-from cluster.agents.copies import find_original, record_identity, refuse_copy
+from cluster.agents.connecting import are_own_nodes_stopped
+from cluster.agents.copies import find_original_repository, record_folder_identity, refuse_copied_repository
 from cluster.agents.home import Home, Membership
 from cluster.agents.local.node_ports import (
     choose_base_port,
@@ -51,8 +53,9 @@ START_TIMEOUT_SECONDS = 30.0
 class LocalClusterOptions:
     """Holds the size and first port of the repository's own cluster. None means the default, or the existing value.
 
-    ``hosts`` are the names to which its nodes respond in this run, besides localhost. ``listen`` is the IP address at
-    which they serve other machines: empty for none, and None for the same as last time.
+    ``hosts`` are the host names to which the nodes respond in this run, besides localhost. ``listen`` is the IP address
+    at which the nodes serve other machines. It is empty to serve no other machines, and None to reuse the last run's
+    address.
     """
 
     nodes: int | None = None
@@ -119,7 +122,7 @@ async def join_cluster(home: Home, wanted: JoinOptions, warn: Callable[[str], No
         state = await client.state(project, projection=["Meta"])
         admins = await list_admin_keys(client)
     named = state.projection["Meta"]["Repository"] if state else ""
-    if (project != earlier.project or find_original(home)) and normalize_repository_address(
+    if (project != earlier.project or find_original_repository(home)) and normalize_repository_address(
         named
     ) != normalize_repository_address(repository):
         raise ValueError(
@@ -134,12 +137,12 @@ async def join_cluster(home: Home, wanted: JoinOptions, warn: Callable[[str], No
 
 
 def detach_copy_from_original(home: Home) -> None:
-    """Make a copied repository independent when it joins a cluster. Like any new clone, it then has its own agent
-    keys.
+    """If the repository is a copy of another, make it independent: delete the copied agent keys, and record a new
+    identity. Call this when the copy joins a cluster.
     """
-    if find_original(home):
+    if find_original_repository(home):
         home.delete_agent_keys()
-        record_identity(home, is_new=True)
+        record_folder_identity(home, is_new=True)
 
 
 def require_no_own_cluster(home: Home) -> None:
@@ -153,9 +156,10 @@ def require_no_own_cluster(home: Home) -> None:
 
 
 async def read_own_rights(client: Client, project: str) -> ProjectRights:
-    """Return the rights of the client's key.
+    """Return the rights that the client's key has in ``project``.
 
-    A key that was not invited counts as a colleague's; the cluster refuses whatever it may not do.
+    A key that did not come from an invitation is assumed to have a colleague's rights. The cluster still refuses
+    whatever that key may not do.
     """
     identity = (await read_identities(client)).get(client.principal)
     may_merge = any(holds(identity, role, project) for role in MERGING_ROLES)
@@ -173,9 +177,9 @@ def parse_repository_name(address: str) -> str:
 
 
 def _read_token_owner(membership: Membership) -> str | None:
-    """Return the key that issued the recorded read token for itself.
+    """Return the public key that issued the membership's read token for itself.
 
-    Return None if there is no token, or it is one of the nodes' tokens.
+    Return None if there is no read token, or if the token is one that the nodes are configured with.
     """
     with suppress(OSError):
         return extract_claimed_principal(membership.read_token() or "")
@@ -214,13 +218,13 @@ def prepare_local_nodes(
         endpoints = NodeList.read(folder / NODE_LIST_FILE_NAME).endpoints
         home.join(Membership(endpoints, _derive_project_name(home.top.name)), Key.load(key))
     if not folder.exists():
-        refuse_copy(home)
+        refuse_copied_repository(home)
         if wanted.listen:
             raise ValueError(f"the nodes of {home.top} run elsewhere; leave out --listen")
         return None
-    if not is_stopped(home):
+    if not are_own_nodes_stopped(home):
         raise OSError(f"a node of {home.top} is running already; stop the `swoosh serve` that runs it")
-    listen, original = choose_listen_address(home, wanted.listen), find_original(home)
+    listen, original = choose_listen_address(home, wanted.listen), find_original_repository(home)
     ports = _choose_ports(home, wanted, server, say, is_copy=original is not None, is_shared=listen is not None)
     tls = prepare_tls_variables(home, listen, wanted.hosts, clock)
     nodes = LocalNodes(write_node_ports(folder, ports), clock, say, wanted.hosts, listen, variables=tls)
@@ -233,7 +237,7 @@ def prepare_local_nodes(
         home.join(replace(earlier, endpoints=nodes.endpoints), person)
     if original:
         page_token_file(home).unlink(missing_ok=True)  # an open tab of the original must not act here
-        record_identity(home, is_new=True)
+        record_folder_identity(home, is_new=True)
         say(f"This is a copy of {original}. It has a board of its own, with the tasks as they were when it was copied.")
         if home.remote:
             say(f"Both push the branches swoosh/* to {home.remote}, so go on with only one of them.")
@@ -251,9 +255,9 @@ def _choose_ports(
 ) -> list[int]:
     """Choose the ports of an existing cluster for this run.
 
-    It keeps its ports, unless they are in use or belong to the original of a copy.
-
-    If the cluster ``is_shared``, other machines know its ports, so they change only with ``--port``.
+    The cluster keeps its ports, unless they are in use, or the repository is a copy and the ports belong to its
+    original. If the cluster ``is_shared``, other machines know its ports, so a port that is in use is replaced only
+    with ``--port``.
     """
     earlier = ports = read_node_ports(home.nodes_folder)
     size, used = len(earlier) // 2, find_ports_in_use(earlier)

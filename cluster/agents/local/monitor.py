@@ -57,7 +57,10 @@ class RunLog:
             self.path.replace(self.path.with_suffix(".log.1"))
 
     def say(self, text: str, *, shown: str | None = None) -> None:
-        """Display a message and log it. If ``shown`` is given, display that instead; it may contain a secret."""
+        """Display ``text`` and append it to the log file.
+
+        If ``shown`` is given, display ``shown`` instead of ``text``. It is not logged, so it may contain a secret.
+        """
         self.write_to_file(text)
         self._display.say(shown or text)
 
@@ -128,7 +131,7 @@ class RunMonitor:
         await run_until_first_ends(listen(), read())
 
     async def refresh_periodically(self, display: RunDisplay) -> None:
-        """Draw the summary and store the record every second, until this is cancelled."""
+        """Redraw the live summary and store the run's record every second, until this is cancelled."""
         while True:
             self._store_record()
             display.show(self._record, list(self._agents.values()), self._clock.monotonic())

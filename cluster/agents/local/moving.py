@@ -1,4 +1,6 @@
-"""Moves a repository from the cluster that `swoosh up` runs for it to one on servers, which begins with its state."""
+"""Moves a repository from the local cluster that `swoosh up` runs to a new cluster on servers, which starts with
+the local cluster's state.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +8,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.agents.copies import find_original, record_identity
+from cluster.agents.copies import find_original_repository, record_folder_identity
 from cluster.agents.home import Home, Membership
 from cluster.agents.local.background import hold_up_lock, reject_agent_callers
 from cluster.agents.local.files import former_nodes_folder, listen_address_path
@@ -43,7 +45,7 @@ def move_to_new_cluster(
     with hold_up_lock(home):
         key, made = home.key(), make_cluster(sorted(each.parent for each in nodes.glob("*/swoosh.toml")))
         home.hide_from_agents(directory)
-        record_identity(home, is_new=find_original(home) is not None)
+        record_folder_identity(home, is_new=find_original_repository(home) is not None)
         nodes.rename(former)
         sync_directory(home.folder)
         home.join(Membership(made.endpoints, project), key, create_read_token(key, made.cluster_id))

@@ -1,6 +1,6 @@
 """Chooses the ports of the nodes that run on this machine, and writes them into the nodes' files.
 
-A list of ports has two for each node: the one for callers, and then the one for the other nodes.
+A list of ports has two entries for each node: the port for callers, and then the port for the other nodes.
 """
 
 from __future__ import annotations
@@ -61,9 +61,9 @@ def find_ports_in_use(ports: Sequence[int]) -> list[int]:
 
 
 def reserve_base_port(home: Home, base_port: int) -> bool:
-    """Reserve this base port for the repository, in place of any earlier one.
+    """Reserve ``base_port`` for the repository, and release any base port that the repository reserved earlier.
 
-    Return False if another repository has it.
+    Return whether the repository now holds the reservation, which is False if another repository has reserved the port.
     """
     link = user_cache_folder() / "ports" / str(base_port)
     link.parent.mkdir(parents=True, exist_ok=True)
@@ -110,7 +110,10 @@ def write_node_ports(folder: Path, ports: Sequence[int], prefix: str = "") -> Pa
 
 
 def _replace_port_in_toml(toml: bytes, table: str, key: str, port: int) -> bytes:
-    """Change the port in one address. The user may have added settings and comments, so the rest is not rewritten."""
+    """Replace the port in the address that ``key`` has in ``table`` of a TOML file.
+
+    The rest of the file stays byte for byte, since the user may have added settings and comments.
+    """
     up_to_port = rf"""^(\[{table}\].*\n(?:(?!\[).*\n)*?[ \t]*{re.escape(key)} *= *["'][^"']*:)\d+"""
     return re.sub(up_to_port.encode(), rb"\g<1>%d" % port, toml, count=1, flags=re.MULTILINE)
 

@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from cluster.agents.connecting import RUNNING_LOCK
+from cluster.agents.connecting import RUNNING_LOCK_FILE
 from cluster.agents.local.sharing import IpAddress, build_listen_variables, resolve_local_endpoint
 from cluster.agents.local.supervisor import RestartPolicy, ServiceSupervisor, SupervisedService
 from cluster.agents.names import wait_for_lock
@@ -18,10 +18,11 @@ _DEFAULT_RESTART_POLICY = RestartPolicy()
 
 
 class LocalNodes:
-    """Runs the nodes that the file ``summary`` lists, and restarts any that ends.
+    """Runs the nodes that the file ``summary`` lists, and restarts any node that exits.
 
-    The nodes answer only to localhost, IP addresses and the names in ``hosts``. With ``listen``, they serve callers at
-    that address in place of their own, and every read needs a token. ``variables`` are further settings.
+    The nodes answer only to localhost, IP addresses and the names in ``hosts``. With ``listen``, the nodes serve
+    callers at that address instead of their configured address, and every read needs a token. ``variables`` are further
+    environment variables for the nodes.
     """
 
     def __init__(
@@ -59,7 +60,7 @@ class LocalNodes:
         Raises:
             ServiceFailed: one ended several times right after its start.
         """
-        lock = wait_for_lock(self._folder / RUNNING_LOCK)
+        lock = wait_for_lock(self._folder / RUNNING_LOCK_FILE)
         try:
             await run_until_first_ends(*map(self._supervisor.keep_running, self._services))
         finally:

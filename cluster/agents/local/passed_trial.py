@@ -1,6 +1,8 @@
-"""Remembers the last trial run that passed, so that a restart does not repeat it.
+"""Remembers the last trial run of the setup and check that passed, so that a restart of `swoosh up` does not repeat
+that trial.
 
-A failure is never remembered: its cause, such as a database that is down, may leave no trace in any file.
+A failed trial is never remembered, because its cause, such as a database that is down, may go away without changing any
+file.
 """
 
 from __future__ import annotations
@@ -55,7 +57,10 @@ def _fingerprint_path(path: Path) -> tuple[object, ...]:
 
 
 def load_passed_trial(home: Home, inputs: str) -> PassedTrial | None:
-    """Return the last trial that passed, if it had these inputs."""
+    """Return the stored record of the last trial run that passed, if that trial's inputs had the digest ``inputs``.
+
+    Otherwise return None.
+    """
     try:
         last = msgspec.json.decode(passed_trial_path(home).read_bytes(), type=PassedTrial)
     except (OSError, *DECODE_OR_DEPTH_ERRORS):

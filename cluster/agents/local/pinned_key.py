@@ -1,8 +1,8 @@
 """Manages the TLS key of a repository's own nodes, which invitations pin, and checks which key a server presents.
 
-The key is created at the first `swoosh up --listen`, and then kept. Its certificate is self-signed and recreated at
-each start: members compare only the key (swoosh/client/pins.py). The same port serves plain HTTP to this machine, and
-to those that joined before there was a key.
+The key is created at the first `swoosh up --listen`, and is reused afterwards. Its certificate is self-signed and
+recreated at each start, since clients compare only the key (swoosh/client/pins.py). The same port serves plain HTTP to
+this machine, and to machines that joined before the key existed.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ def _write_private_file(path: Path, data: bytes) -> None:
 
 
 class PresentedKey(Enum):
-    """Says whether a server presented the pinned key in a TLS handshake, another key, or none."""
+    """Says whether a server presented the pinned key in a TLS handshake, a different key, or no key at all."""
 
     THE_KEY = auto()
     ANOTHER_KEY = auto()
@@ -112,10 +112,11 @@ async def probe_server_key(endpoint: str, pin: str, clock: Clock) -> PresentedKe
 
 
 async def apply_known_pin(typed: Sequence[str], known: Sequence[str], clock: Clock) -> tuple[str, ...]:
-    """Convert the addresses that a user has typed in place of a cluster's ``known`` endpoints into endpoints.
+    """Convert the addresses that a user has ``typed`` into endpoints, and carry over the TLS key pin from the cluster's
+    ``known`` endpoints.
 
-    If the known endpoints have a pin, HOST:PORT keeps it. A URL may be that of a proxy, so it gets the pin only if its
-    server presents the key.
+    An address of the form HOST:PORT always gets the pin. A full URL may be that of a proxy, so it gets the pin only if
+    its server presents the pinned key.
     """
     pin = next(filter(None, map(pins.extract_pin, known)), None)
 

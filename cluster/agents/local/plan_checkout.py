@@ -1,6 +1,8 @@
-"""Gives plan sync access to the files and to git. A plan may be half saved, or git may have changed it temporarily.
+"""Gives the plan sync access to the plan files and to git.
 
-This module changes none of the user's files. It runs git when a file has changed, and takes no lock for that.
+A plan file may be half saved, or git may have changed it temporarily.
+
+This module changes none of the user's files. It runs git only when a file has changed, and tells git to take no locks.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from typing import Protocol
 
 import msgspec
 
-from cluster.agents.copies import read_identity
+from cluster.agents.copies import read_folder_identity
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home
 from cluster.agents.local.files import synced_plans_path
@@ -63,24 +65,25 @@ class PlanFiles(Protocol):
 
     @property
     def place(self) -> str:
-        """Return the id that distinguishes this checkout from others that sync plans."""
+        """Return the id that distinguishes this checkout from other checkouts that sync plans to the same board."""
 
     def load(self) -> bytes:
-        """Return the data that was last stored. Raise an OSError if there is none."""
+        """Return the sync state that ``store`` last saved. Raise ``OSError`` if no state was saved."""
 
     def store(self, data: bytes) -> None:
-        """Store the data for the next run. Raise an OSError if it cannot be written."""
+        """Save the plan sync's state ``data`` for the next run. Raise ``OSError`` if it cannot be written."""
 
     def read(self, path: Path) -> Plan:
         """Parse a plan. Raise a PlanError if it is not valid."""
 
     def stamp(self, plans: Iterable[Path]) -> object:
-        """Return a value that changes whenever the plans change, or the git state that the other methods read.
+        """Return a value that changes whenever the plan files change, or the git state that the other methods read
+        changes.
 
-        Start no process.
+        This must start no process.
         """
 
-    async def copy_of(self, path: Path, name: str) -> PlanSnapshot:
+    async def take_plan_snapshot(self, path: Path, name: str) -> PlanSnapshot:
         """Take a snapshot of the plan at ``path``. ``name`` is its path in the repository, or an absolute one.
 
         Raises:
@@ -92,17 +95,19 @@ class PlanFiles(Protocol):
         branch still exists.
         """
 
-    async def why_unsettled(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
-        """Return why the plan should not be synced as it is ``now``, or None if it can be.
+    async def explain_why_not_syncable(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
+        """Return why the plan ``name`` should not be synced in its state ``now``, such as a rebase in progress, or None
+        if it can be synced.
 
-        ``before`` is its snapshot at the last sync.
+        ``before`` is the plan's snapshot at the last sync.
         """
 
 
 @dataclass(frozen=True, slots=True)
-class PlanCheckout:
-    """Implements ``PlanFiles`` for the user's checkout. In a linked worktree, ``git_folder`` is that of the
-    worktree.
+class GitPlanFiles:
+    """Implements ``PlanFiles`` for the user's checkout.
+
+    In a linked worktree, ``git_folder`` is the worktree's own git folder.
     """
 
     home: Home
@@ -112,7 +117,7 @@ class PlanCheckout:
     """Names the Task Master tag whose tasks are synced."""
 
     @classmethod
-    async def from_home(cls, home: Home, tag: str | None = None) -> PlanCheckout:
+    async def from_home(cls, home: Home, tag: str | None = None) -> GitPlanFiles:
         git = Git(home.top, variables={"GIT_OPTIONAL_LOCKS": "0", "GIT_LITERAL_PATHSPECS": "1"})
         return cls(home, git, Path(await git("rev-parse", "--absolute-git-dir")), tag)
 
@@ -122,7 +127,7 @@ class PlanCheckout:
 
     @property
     def place(self) -> str:
-        folder = Path(read_identity(self.home).first_path)
+        folder = Path(read_folder_identity(self.home).first_path)
         return "" if self.home.nodes_folder.exists() else compute_short_hash([platform.node(), ascii(folder)])
 
     def load(self) -> bytes:
@@ -148,7 +153,7 @@ class PlanCheckout:
                 found.append((path, stat.st_ino, stat.st_size, stat.st_mtime_ns, stat.st_ctime_ns))
         return found
 
-    async def copy_of(self, path: Path, name: str) -> PlanSnapshot:
+    async def take_plan_snapshot(self, path: Path, name: str) -> PlanSnapshot:
         files = {os.path.relpath(each, path): each.read_bytes() for each in list_plan_files(path)}
         try:
             if not await self.git("ls-files", "--", name):
@@ -168,9 +173,9 @@ class PlanCheckout:
             return False
         if now.branch is None and await self.git("branch", "--show-current") == before.branch:
             return False
-        return (await self.git.run_test("show-ref", "--quiet", "--verify", f"refs/heads/{before.branch}"))[0]
+        return (await self.git.run_yes_no_command("show-ref", "--quiet", "--verify", f"refs/heads/{before.branch}"))[0]
 
-    async def why_unsettled(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
+    async def explain_why_not_syncable(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
         for file, what in _GIT_OPERATIONS_BY_MARKER.items():
             if now.branch is not None and (self.git_folder / file).exists():
                 return f"{what} is in progress"
@@ -196,9 +201,9 @@ class PlanCheckout:
 
 
 def _find_shortened_task_list(before: Mapping[str, bytes], now: Mapping[str, bytes]) -> str | None:
-    """Return the task list in a plan's folder that has lost several items at its end, if any.
+    """Return the name of a ``tasks.md`` file in a plan's folder that has lost several items at its end, or None.
 
-    For a single-file plan, the policy checks this.
+    For a plan that is a single file, the sync policy makes this check instead.
     """
     for file, old in before.items():
         new = now.get(file, b"")

@@ -1,7 +1,7 @@
 """Keeps the board in sync with the plans that `swoosh up --tasks` names. ``policy/plans/sync.py`` decides what changes.
 
-It looks at the files' sizes and times every second, and reads them once they have stayed the same for that long. After
-the start, nothing that goes wrong here ends the run: the user is told once, and it is tried again.
+The sync looks at the files' sizes and times every second, and reads the files once they have stayed the same for a
+second. After the start, no error here ends the run: the user is told once, and the sync is tried again.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from cluster.agents.policy.notices import UserNotice
 from cluster.agents.policy.plans import summary
 from cluster.agents.policy.plans.model import Plan, PlanError
 from cluster.agents.policy.plans.sync import (
-    PlanCheckout,
     PlanSyncDecision,
+    SyncedPlanCheckout,
     build_plan_notice,
     decide_add_only_sync,
     decide_plan_sync,
@@ -38,17 +38,23 @@ from swoosh.state import BoardTask, TaskState, WaitCause
 
 POLL_INTERVAL_SECONDS = 1.0
 RETRY_DELAY_SECONDS = 15.0
-"""A refused plan is retried after this delay even if it is unchanged, because the cause may have been on the board."""
+"""Sets the delay after which a failed plan sync is retried even if the plan is unchanged, because the cause of the
+failure may have been on the board.
+"""
 _READ_TRIES_MAX = 10
 _SYNC_TRIES_MAX = 5
-"""Limits how often a sync restarts after a refusal. An agent may have claimed a task since the board was read."""
+"""Limits how often a plan sync starts over after the cluster refuses a step.
+
+A refusal can occur because an agent has claimed a task since the board was read.
+"""
 _OUTDATED_ATTEMPT_REASON = "the plan has changed this task, and the attempt had begun with its old version"
 
 
 class _LastPlanSync(msgspec.Struct, frozen=True):
-    """Stores the state of a plan at its last sync. ``versions`` has the versions of its items at that time.
+    """Stores the state of a plan at its last sync. ``versions`` has the versions of the plan's items at that time.
 
-    ``stopped`` are the tasks that a sync has stopped in order to change them, and must reopen even after a crash.
+    ``stopped`` lists the tasks that a sync has stopped in order to change them, and that must be reopened even after a
+    crash.
     """
 
     copy: PlanSnapshot
@@ -58,11 +64,11 @@ class _LastPlanSync(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class _LoadedPlans:
-    """Holds all plans as read at one moment.
+    """Holds all plans as they were read at one moment.
 
-    They may depend on each other, so none is synced if there is a reason to ``wait``.
-
-    ``only_adds`` means that the reason is another branch. The start then still adds that branch's new items.
+    The plans may depend on each other, so no plan is synced if ``wait`` gives a reason to wait. ``only_adds`` means
+    that the reason is that another branch is checked out. In that case, the first sync of a run still adds that
+    branch's new items.
     """
 
     plans: Sequence[Plan]
@@ -73,8 +79,9 @@ class _LoadedPlans:
 
 @dataclass(slots=True)
 class PlanSync:
-    """Keeps the board in sync with the plans of one run. ``notices`` says where the board currently differs from
-    them.
+    """Keeps the board in sync with the plans of one run of `swoosh up`.
+
+    ``notices`` says where the board currently differs from the plans.
     """
 
     checkout: PlanFiles
@@ -84,11 +91,14 @@ class PlanSync:
     _followed: dict[str, _LastPlanSync] = field(default_factory=dict)
     _latest_stamp: object = None
     _read_at: float | None = None
-    """Says when to read the files again, by the monotonic clock. It is None while the last reading is current."""
+    """Says when to read the plan files again, by the monotonic clock.
+
+    It is None while the files are unchanged since they were last read.
+    """
     _reading: _LoadedPlans = _LoadedPlans((), {})
     _said: set[str] = field(default_factory=set)
     _waiting: dict[str, BoardTask] = field(default_factory=dict)
-    """Holds the tasks that have a pending change, as they were at the last sync."""
+    """Holds the tasks for which a change in the plan could not be applied yet, as those tasks were at the last sync."""
     _outdated: Sequence[str] = ()
     _is_chart_too_old: bool = False
 
@@ -182,8 +192,8 @@ class PlanSync:
         await asyncio.Event().wait()
 
     async def sync_if_changed(self, board: Board, say: Callable[[str], None]) -> None:
-        """Sync if the files have changed and are stable again, or if a task with a pending change has changed its
-        state.
+        """Sync the plans to the board if the plan files have changed and are stable again, or if a task that awaits
+        a change from the plan has changed its state.
         """
         now, stamp = self.clock.monotonic(), self.checkout.stamp(self.paths)
         if stamp != self._latest_stamp:
@@ -207,12 +217,12 @@ class PlanSync:
     async def _load_plans(self, base: str | None = None) -> _LoadedPlans:
         plans = [self.checkout.read(path) for path in self.paths]
         copies = {
-            plan.name: await self.checkout.copy_of(path, plan.name)
+            plan.name: await self.checkout.take_plan_snapshot(path, plan.name)
             for path, plan in zip(self.paths, plans, strict=True)
         }
         for name, now in copies.items():
             before = self._followed[name].copy if name in self._followed else None
-            if why := await self.checkout.why_unsettled(name, now, before):
+            if why := await self.checkout.explain_why_not_syncable(name, now, before):
                 return _LoadedPlans(
                     plans, copies, build_plan_notice(f"The board does not follow {name} for now: {why}.")
                 )
@@ -266,12 +276,14 @@ class PlanSync:
         known = [self._followed[name].versions for name in copies if name in self._followed]
         before = {item: version for versions in known for item, version in versions.items()} if known else None
         unconfirmed = [name for name, copy in copies.items() if "." in copy.files and not copy.is_committed]
-        return decide_plan_sync(self._reading.plans, board, PlanCheckout(self.checkout.place, before, unconfirmed))
+        return decide_plan_sync(
+            self._reading.plans, board, SyncedPlanCheckout(self.checkout.place, before, unconfirmed)
+        )
 
     async def _sync_board(self, board: Board, say: Callable[[str], None], *, tells_changes: bool) -> None:
         """Apply the plans to the board.
 
-        Raise a ValueError if they are not valid for it, or if the cluster keeps refusing a step.
+        Raise ``ValueError`` if the plans are not valid for the board, or if the cluster keeps refusing a step.
         """
         stopped, failures = list[str](), 0
         try:
@@ -321,7 +333,9 @@ class PlanSync:
             self._store_stopped_tasks(self._stopped_tasks - {name})
 
     def _was_claimed_before_update(self, name: str, task: BoardTask) -> bool:
-        """Return whether a task was reopened, and an agent claimed it before its change could be applied."""
+        """Return whether an agent has claimed the reopened task ``name`` before the plan's pending change could be
+        applied to that task.
+        """
         old = self._waiting.get(name) if name in self._outdated else None
         return old is not None and task.state == TaskState.CLAIMED and task.claims > old.claims
 
@@ -337,7 +351,7 @@ class PlanSync:
     def _report_new_notices(
         self, say: Callable[[str], None], notices: Sequence[UserNotice], remarks: Iterable[str] = ()
     ) -> None:
-        """Print the notices and remarks that were not printed last time."""
+        """Print those ``notices`` and ``remarks`` that the previous call did not print."""
         lines = [*map(format_plan_notice, notices), *remarks]
         for line in (line for line in lines if line not in self._said):
             say(line)

@@ -59,8 +59,8 @@ async def choose_default_base(home: Home, wanted: str | None) -> str:
 
 
 async def can_follow_new_base(home: Home, board: Board, base: str) -> bool:
-    """Return whether a merger can move the target to a new base branch by itself, because no work has to be carried
-    over.
+    """Return whether a merger can move the target branch to the new ``base`` branch by itself, because the target
+    branch has no work that would have to be carried over.
     """
     seen, queue = await board.read_with_queue()
     if home.remote or not queue.following or queue.foreign:
@@ -69,12 +69,11 @@ async def can_follow_new_base(home: Home, board: Board, base: str) -> bool:
 
 
 async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
-    """Refuse a new base branch if the target has commits that were made for the old one.
+    """Raise ``ValueError`` if the target branch has commits that were made for the old base branch and that the new
+    ``base`` lacks. The message says how many commits, and what to do.
 
-    If the old branch is gone, it was probably renamed. Then only commits of people count, and agents' work goes on.
-
-    Raises:
-        ValueError: saying how many commits, and what to do.
+    If the old base branch is gone, it was probably renamed. Then only commits by people count, and the agents' work
+    continues on the new base.
     """
     tips = await Branches(home.git_folder, home.remote).tips(DEFAULT_TARGET_BRANCH, base, *filter(None, [rules.base]))
     if rules.target != DEFAULT_TARGET_BRANCH or not {DEFAULT_TARGET_BRANCH, base} <= tips.keys():
@@ -156,21 +155,26 @@ async def store_rules(board: Board, rights: ProjectRights, before: TaskRules, wa
                 _require_accepted(await board.configure(rules))
             case ChangeRulesStep(setup, protected, caches):
                 outcome = await board.change_rules(setup=setup, protected=protected, caches=caches)
-                require_stored("--setup, --protect or --cache", outcome)
+                require_options_stored("--setup, --protect or --cache", outcome)
             case SetBudgetsStep(task, day):
-                require_stored("--task-budget or --day-budget", await board.set_budgets(task=task, day=day))
+                require_options_stored("--task-budget or --day-budget", await board.set_budgets(task=task, day=day))
             case LimitFollowUpsStep(most):
-                require_stored("--follow-ups", await board.limit_follow_ups(most))
+                require_options_stored("--follow-ups", await board.limit_follow_ups(most))
 
 
-def require_stored(options: str, outcome: Outcome) -> None:
-    """Raise a ValueError that names these options, unless the step that stores them was accepted."""
+def require_options_stored(options: str, outcome: Outcome) -> None:
+    """Raise a ``ValueError`` that names the command-line ``options``, unless ``outcome`` shows that the step which
+    stores them was accepted.
+    """
     if not isinstance(outcome, Accepted):
         raise ValueError(f"cannot store {options}: {explain_unaccepted_step(outcome)}")
 
 
 async def accept_approved_submissions(client: Client, board: Board, say: Callable[[str], None]) -> None:
-    """Accept the waiting submissions that have enough approvals, now that fewer are needed."""
+    """Accept the waiting submissions that already have as many approvals as the project's rules require.
+
+    Such submissions exist after the user has lowered the required number of approvals.
+    """
     seen = await board.read()
     if not find_sufficiently_approved_tasks(seen, seen.rules.approvals):
         return

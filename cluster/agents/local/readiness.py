@@ -20,13 +20,16 @@ from cluster.runtime.clock import Clock
 
 PROBE_TIMEOUT_SECONDS = 30.0
 _SANDBOX_ERROR_PATTERN = re.compile(r"(?im)^.*(?:bwrap:|sandbox-exec:|namespace|landlock|seccomp).*$")
-"""Matches errors of the sandbox itself.
+"""Matches an error line that comes from an agent's built-in sandbox itself.
 
-Any other failure may only mean that this version of the agent takes other arguments, or that the machine is busy.
+Any other failure of the sandbox test may only mean that this version of the agent takes other arguments, or that the
+machine is busy.
 """
 
 
-async def check_agents(adapters: Iterable[AgentAdapter], checkout: Path, mode: SandboxMode, clock: Clock) -> list[str]:
+async def check_agent_readiness(
+    adapters: Iterable[AgentAdapter], checkout: Path, mode: SandboxMode, clock: Clock
+) -> list[str]:
     """Check that these agents can run in a sandbox of this mode, and return the messages to show before they start.
 
     Raises:
@@ -77,7 +80,11 @@ async def probe_own_sandbox(
 
 
 async def run_probe_command(clock: Clock, *words: str) -> tuple[bool, str]:
-    """Run a program in an empty folder. Return whether it succeeded, and its output or else how it ended."""
+    """Run a program in an empty folder.
+
+    Return whether it succeeded, and its output. If it printed nothing, return a description of how it ended instead of
+    the output.
+    """
     try:
         with TemporaryDirectory() as folder:
             command, output = (
@@ -85,6 +92,6 @@ async def run_probe_command(clock: Clock, *words: str) -> tuple[bool, str]:
                 process.OutputFile(Path(folder, "output")),
             )
             ended = await process.run_command(command, output=output, seconds=PROBE_TIMEOUT_SECONDS, clock=clock)
-            return ended.succeeded, output.raw_tail().strip() or f"it {ended}"
+            return ended.succeeded, output.read_raw_tail().strip() or f"it {ended}"
     except OSError as error:
         return False, str(error)

@@ -7,7 +7,7 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
-from cluster.agents.connecting import is_stopped, open_client, read_temporary_endpoints
+from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client, read_temporary_endpoints
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import run_record_path, up_log_path
@@ -23,17 +23,17 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import BoardTask
 
 BOARD_READ_TIMEOUT_SECONDS = 5.0
-"""Limits how long to wait for the cluster before the stored board is used."""
+"""Limits how long to wait for the cluster's board before the board in the stored run record is used instead."""
 FULL_REWRITE_BYTES_MAX = 64 * 1024
-"""A record up to this size is always written whole."""
+"""Is the size up to which the run record's file is always rewritten in full, instead of having changes appended."""
 
 
 class RunRecordFile:
-    """Writes the record of the current run to disk.
+    """Writes the record of the current run of `swoosh up` to disk.
 
-    The file has one JSON document per line: a whole record, and then later records with only the tasks that have
-    changed. So the cost of storing is proportional to the change. The file is rewritten before the later lines outgrow
-    the first.
+    The file has one JSON document per line: first a whole record, and then later records with only the tasks that have
+    changed. So the cost of storing is proportional to the change. The file is rewritten before the appended lines
+    become larger than the first line.
     """
 
     def __init__(self, home: Home) -> None:
@@ -63,9 +63,9 @@ class RunRecordFile:
 
 
 def load_run_record(home: Home) -> RunRecord | None:
-    """Return the stored record, or None if there is none.
+    """Return the stored record of the latest run of `swoosh up`, or None if no record is stored.
 
-    A power failure may leave the file empty, or its last line truncated.
+    Tolerate an empty file or a truncated last line, which a power failure may leave.
     """
     record, tasks = None, dict[str, BoardTask]()
     with suppress(FileNotFoundError, *DECODE_OR_DEPTH_ERRORS):
@@ -110,12 +110,14 @@ async def build_current_report(home: Home, clock: Clock) -> RunReport:
     ):  # on a full disk, the run could not record that
         record = replace(record, notices=(*record.notices, UserNotice(NoticeKind.MACHINE, why)))
     return await build_report_from_record(
-        home, record, now_ms, cluster_answers=answer is not None and not is_stopped(home)
+        home, record, now_ms, cluster_answers=answer is not None and not are_own_nodes_stopped(home)
     )
 
 
 def build_view_source(home: Home, project: str, snapshot: FullBoardSnapshot, now_ms: int) -> BoardViewSource:
-    """Combine a board with this repository's latest run record, so that a command sees the same needs as the report."""
+    """Combine a board ``snapshot`` with this repository's latest run record, so that a command lists the same
+    things that need a person's attention as `swoosh report`.
+    """
     record = load_run_record(home)
     if record is None or record.project != project:
         return BoardViewSource(project, snapshot, now_ms)
@@ -123,7 +125,9 @@ def build_view_source(home: Home, project: str, snapshot: FullBoardSnapshot, now
 
 
 def _correct_run_state(home: Home, record: RunRecord) -> RunRecord:
-    """Return the record with its state corrected if its run was killed, or if a new run is just starting."""
+    """Return the record with its ``state`` corrected if the recorded run of `swoosh up` was killed, or if a new run
+    is just starting.
+    """
     if home.is_up == (record.state is RunState.RUNNING):
         return record
     if record.state is RunState.RUNNING:
@@ -155,14 +159,14 @@ async def build_report_from_record(home: Home, record: RunRecord, now_ms: int, *
 async def try_read_board(home: Home) -> FullBoardSnapshot | None:
     """Return a snapshot of the board, or None if the cluster is not running or does not respond."""
     temporary, policy = tuple(read_temporary_endpoints(home)), Policy(budget=BOARD_READ_TIMEOUT_SECONDS)
-    if is_stopped(home) and not (temporary or home.is_up):
+    if are_own_nodes_stopped(home) and not (temporary or home.is_up):
         return None
     membership, key = home.membership(), home.key()
     with suppress(ClientError):
         client = (
             replace(membership, endpoints=temporary).open_client(key, policy)
             if temporary
-            else open_client(home, key, policy)
+            else open_repository_client(home, key, policy)
         )
         async with client:
             return await Board(client, membership.project).snapshot()

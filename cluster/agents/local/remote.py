@@ -1,9 +1,11 @@
-"""Lets `swoosh up` start while the remote with the shared branches is down, as it is when its forge is."""
+"""Lets `swoosh up` start while the git remote that holds the shared branches is unreachable, as happens when its
+forge is down.
+"""
 
 from __future__ import annotations
 
-from cluster.agents.forges.discovery import GIT_SECONDS
-from cluster.agents.forges.policy.polling import poll_seconds
+from cluster.agents.forges.discovery import GIT_TIMEOUT_SECONDS
+from cluster.agents.forges.policy.polling import compute_poll_interval_seconds
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
@@ -15,7 +17,7 @@ from cluster.runtime.clock import Clock, run_with_timeout
 async def diagnose_remote(home: Home, clock: Clock) -> str | None:
     """Return why the shared branches cannot be read now, or None if they can."""
     try:
-        await run_with_timeout(clock, GIT_SECONDS, Branches(home.git_folder, home.remote).default_branch())
+        await run_with_timeout(clock, GIT_TIMEOUT_SECONDS, Branches(home.git_folder, home.remote).default_branch())
     except (GitError, TimeoutError) as error:
         return f"The remote {home.remote} cannot be used ({to_one_line(str(error))})"
     return None
@@ -25,5 +27,5 @@ async def wait_for_remote(use: ForgeConnector, clock: Clock) -> None:
     """Wait until the shared branches can be read. Look for the token again before each try, since git may need it."""
     began = clock.monotonic()
     while await diagnose_remote(use.home, clock):
-        await clock.sleep(poll_seconds(clock.monotonic() - began))
+        await clock.sleep(compute_poll_interval_seconds(clock.monotonic() - began))
         await (use.connection.renew_token() if use.connection else use.reconnect_if_known())

@@ -14,7 +14,9 @@ from swoosh.client import Board
 
 
 class ServerOperations(Protocol):
-    """Creates a cluster on this machine, and serves councils. Node 1 listens on the port after ``base_port``."""
+    """Defines the server-side operations that `swoosh up` needs: creating a cluster on this machine, and serving
+    councils. Node 1 listens on the port after ``base_port``.
+    """
 
     def ports(self, base_port: int, nodes: int) -> list[int]:
         """Return all ports on which a cluster with this base port and size listens."""

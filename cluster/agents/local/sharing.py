@@ -1,7 +1,7 @@
-"""Opens a repository's own cluster to other machines: `swoosh up --listen`.
+"""Opens a repository's own cluster to other machines, for `swoosh up --listen`.
 
-While the nodes listen for others, every read needs a token, also from this machine: what comes through a tunnel looks
-like a local request. Commands in the repository find the token in ``cluster.toml``.
+While the nodes listen for other machines, every read needs a token, even a read from this machine, because a request
+through a tunnel looks like a local request. Commands in the repository find the token through ``cluster.toml``.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ from cluster.runtime.durable import replace_file_atomically
 IpAddress = IPv4Address | IPv6Address
 _SWOOSH_BRANCH_PREFIX = "refs/heads/swoosh/"
 _UNACCEPTED_WORK_PREFIXES = (f"{_SWOOSH_BRANCH_PREFIX}tasks/", f"{_SWOOSH_BRANCH_PREFIX}kept/")
-"""Branches with these prefixes may hold unaccepted work. All others have only the user's commits and accepted work."""
+"""Lists the prefixes of the branches that may hold unaccepted work.
+
+All other branches have only the user's commits and accepted work.
+"""
 LISTEN_INSTRUCTIONS = (
     "Stop `swoosh up`, and start it with --listen ADDRESS: this machine's IP address in your network or VPN, 0.0.0.0 "
     "for all of them, or 127.0.0.1 behind a tunnel"
@@ -50,7 +53,7 @@ def choose_listen_address(home: Home, wanted: str | None) -> IpAddress | None:
     if wanted == "":
         listen_address_path(home).unlink(missing_ok=True)
     address = ip_address(wanted) if wanted else read_listen_address(home)
-    if address is not None and not _is_local_address(address):
+    if address is not None and not _is_address_of_this_machine(address):
         raise OSError(f"this machine has no address {address}; name another with --listen, or none: --listen ''")
     if wanted:
         with replace_file_atomically(listen_address_path(home)) as draft:
@@ -66,7 +69,9 @@ def build_listen_variables(endpoint: str, listen: IpAddress | None) -> dict[str,
 
 
 def resolve_local_endpoint(endpoint: str, listen: IpAddress | None) -> str:
-    """Return the URL at which this machine reaches a node while that listens for other machines at ``listen``."""
+    """Return the URL at which this machine reaches the node ``endpoint`` while that node listens for other machines
+    at the address ``listen``.
+    """
     if listen is not None and listen.is_unspecified:
         listen = ip_address("127.0.0.1" if listen.version == 4 else "::1")
     return f"http://{_format_host_and_port(endpoint, listen)}" if listen else endpoint
@@ -118,7 +123,7 @@ async def share_branches(home: Home, say: Callable[[str], None], remote: str = "
     return home._replace(remote=remote)
 
 
-def _is_local_address(address: IpAddress) -> bool:
+def _is_address_of_this_machine(address: IpAddress) -> bool:
     try:
         with socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6) as probe:
             probe.bind((str(address), 0))

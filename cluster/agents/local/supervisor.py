@@ -1,4 +1,7 @@
-"""Runs child processes, starts them again when they end, and leaves none behind, even if this process is killed."""
+"""Runs child processes, and starts them again when they exit.
+
+No child is left running when this process ends, even if it is killed.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ STOP_GRACE_SECONDS = 15.0
 QUICK_SECONDS, QUICK_ENDS_MAX = 10.0, 3
 LOG_BYTES_MAX = 10 << 20
 _EXTERNAL_STOP_EXIT_CODES = (0, -signal.SIGKILL, -signal.SIGTERM, -signal.SIGINT)
-"""A service exits with one of these codes when somebody has killed it or told it to stop."""
+"""Lists the exit codes which show that somebody has killed a service or told it to stop."""
 
 
 class ServiceFailed(Exception):
@@ -32,9 +35,10 @@ class ServiceFailed(Exception):
 
 @dataclass(frozen=True, slots=True)
 class SupervisedService:
-    """Describes a program that should keep running. Without a ``log``, it prints to this process's terminal.
+    """Describes a program that should keep running. Without a ``log``, the program prints to this process's terminal.
 
-    ``variables`` are added to its environment. ``watchdog`` says how it is ended if this process dies.
+    ``variables`` are added to the program's environment. ``watchdog`` says how the program is ended if this process
+    dies.
     """
 
     name: str
@@ -154,7 +158,9 @@ async def _start_service(service: SupervisedService, watchdog: Watchdog) -> asyn
 
 
 def _read_last_log_reason(log: Path) -> str:
-    """Return the reason in the last line of a log."""
+    """Return the reason for a service's exit from the last line of its ``log``: the line's JSON field ``reason`` or
+    ``event``, or else the whole line.
+    """
     lines = log.read_text(errors="replace").splitlines()
     try:
         entry = json.loads(lines[-1])

@@ -9,7 +9,7 @@ from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.readiness import check_agents
+from cluster.agents.local.readiness import check_agent_readiness
 from cluster.agents.policy.attempts.memory import MB
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, compute_reviewer_count
@@ -48,25 +48,28 @@ class AgentOptions:
     by_role: Mapping[str, str | None] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        for spec in self._specs:
+        for spec in self._distinct_agent_specs:
             create_adapter(spec)
 
     @property
-    def _specs(self) -> list[str]:
+    def _distinct_agent_specs(self) -> list[str]:
         return list(dict.fromkeys((self.worker, self.reviewer, *filter(None, self.by_role.values()))))
 
-    def for_seats(self, council: BoardCouncil) -> dict[str, str]:
-        """Return the agent for each role that this run takes. The brief's owner comes first."""
+    def assign_agents_to_roles(self, council: BoardCouncil) -> dict[str, str]:
+        """Map each council role that this run takes to its ``--agent`` value.
+
+        The role that owns the design brief comes first.
+        """
         roles = sorted((seat.role for seat in council.seats), key=lambda role: role != council.brief_owner)
         return {role: spec for role in roles if (spec := self.by_role.get(role, self.worker))}
 
-    def check_council(self, council: BoardCouncil, *, only_plans: bool) -> None:
+    def require_usable_for_council(self, council: BoardCouncil, *, only_plans: bool) -> None:
         """Raise a ValueError if these agents cannot take seats in the council."""
         if self.reviewer != self.worker:
             raise ValueError("a council's members review each other: leave out --reviewer, and use --role ROLE=AGENT")
-        if not self.for_seats(council):
+        if not self.assign_agents_to_roles(council):
             raise ValueError("--role leaves every role to others: leave out --agent and --role")
-        if only_plans and (council.phase == "IDLE" or council.brief_owner not in self.for_seats(council)):
+        if only_plans and (council.phase == "IDLE" or council.brief_owner not in self.assign_agents_to_roles(council)):
             raise ValueError(f"only the council's {council.brief_owner} plans, once it has its seat: run `swoosh up`")
 
     async def check_readiness(self, home: Home, sandbox: SandboxMode, clock: Clock) -> list[str]:
@@ -74,8 +77,8 @@ class AgentOptions:
 
         Raise RepositoryError if one of them cannot run any command.
         """
-        adapters = map(create_adapter, self._specs)
-        return await check_agents(adapters, home.top, sandbox, clock)
+        adapters = map(create_adapter, self._distinct_agent_specs)
+        return await check_agent_readiness(adapters, home.top, sandbox, clock)
 
     @property
     def pool_options(self) -> PoolOptions:
@@ -93,8 +96,8 @@ class AgentOptions:
     ) -> list[AgentTeam]:
         """Build the team of workers, and a team of reviewers if tasks need approvals.
 
-        A council gets one team for each role. Teams that have the same command share its launcher, and so pause
-        together at a limit.
+        With a council, build one team for each role instead. Teams that have the same agent command share one launcher,
+        so they pause together when that agent reaches a usage limit.
         """
         logs = home.folder / "logs"
         launchers = {
@@ -106,10 +109,10 @@ class AgentOptions:
                 silence=SILENCE_TIMEOUT_SECONDS,
                 allows_commands=self.allows_commands,
             )
-            for spec in self._specs
+            for spec in self._distinct_agent_specs
         }
         if council:
-            seats = self.for_seats(council).items()
+            seats = self.assign_agents_to_roles(council).items()
             return [AgentTeam(launchers[spec], AttemptRole.WORK, self.count, seat=role) for role, spec in seats]
         workers = AgentTeam(launchers[self.worker], AttemptRole.WORK, self.count)
         reviewers = AgentTeam(
@@ -118,7 +121,10 @@ class AgentOptions:
         return [workers, reviewers] if reviewers.count else [workers]
 
     def to_command_line(self, sandbox: SandboxMode | None) -> tuple[str, ...]:
-        """Return the options of `swoosh up` that start the same agents again, without defaults."""
+        """Return the options of `swoosh up` that start the same agents again.
+
+        Leave out options that have their default values.
+        """
         words = ["--agent", self.worker]
         words += ["--reviewer", self.reviewer] if self.reviewer != self.worker else []
         words += [word for role, spec in self.by_role.items() for word in ("--role", f"{role}={spec or ''}")]

@@ -56,9 +56,9 @@ def _are_nodes_needed(home: Home) -> bool:
 
 
 async def _wait_until_unneeded(home: Home, clock: Clock) -> None:
-    """Wait until no command needs the nodes.
+    """Wait until no command needs the temporary nodes any more.
 
-    Then store the board, so that the report shows what the commands have changed.
+    Then store the board in the run record, so that `swoosh report` shows what the commands have changed.
     """
     while _are_nodes_needed(home):
         await clock.sleep(STOP_POLL_SECONDS)

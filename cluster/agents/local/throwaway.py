@@ -40,7 +40,9 @@ def create_throwaway_folder(parent: Path) -> Iterator[Path]:
 
 
 def remove_abandoned_folders(parent: Path) -> int:
-    """Remove the folders of commands that were killed, and return their number."""
+    """Remove the throwaway cluster folders in ``parent`` that killed commands have left behind, and return how many
+    were removed.
+    """
     removed = 0
     for nodes in list(parent.glob(f"{_PREFIX}*/{_NODES}")):  # a folder without it may not be locked yet
         if (lock := try_lock(nodes.parent / _LOCK)) is not None:
@@ -51,9 +53,9 @@ def remove_abandoned_folders(parent: Path) -> int:
 
 
 def drop_swoosh_variables() -> None:
-    """Remove all SWOOSH_* variables, so that child processes do not inherit them.
+    """Remove all SWOOSH_* environment variables, so that child processes do not inherit them.
 
-    They may name the store and outside systems of a real node.
+    The variables may name the store and the outside systems of a real node, which a throwaway cluster must not use.
     """
     for name in [name for name in os.environ if name.startswith("SWOOSH_")]:
         del os.environ[name]

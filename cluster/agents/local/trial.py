@@ -1,4 +1,5 @@
-"""Finds a check if the board has none, and tries setup and check once before `swoosh up` starts agents.
+"""Detects a check command if the board has none, and tries the setup and the check once before `swoosh up` starts
+agents.
 
 ``cluster.agents.policy.startup.trial_run`` decides what follows from a failure.
 """
@@ -22,7 +23,11 @@ from cluster.agents.local import passed_trial
 from cluster.agents.local.trial_run import TrialProgress, TrialRunResult, run_trial
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
-from cluster.agents.policy.ecosystems.detection import DetectedCheck, detect_check_commands, is_content_needed
+from cluster.agents.policy.ecosystems.detection import (
+    DetectedCheck,
+    detect_check_commands,
+    is_content_needed_for_detection,
+)
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.rules import RuleOptions
 from cluster.agents.policy.startup.start import StartupDecision
@@ -50,7 +55,7 @@ _NO_TEST_COMMAND_REASON = "because SWOOSH found no test command. Name one with -
 
 @dataclass(frozen=True, slots=True)
 class TriedRules:
-    """Holds the rules to store after a trial run, and the warnings that the report repeats."""
+    """Holds the project rules to store after a trial run, and the trial's warnings, which `swoosh report` repeats."""
 
     rules: TaskRules
     warnings: tuple[str, ...] = ()
@@ -58,9 +63,10 @@ class TriedRules:
 
 @dataclass(frozen=True, slots=True)
 class _TrialOutcome:
-    """Holds the result of trying some rules.
+    """Holds the result of a trial run of the setup and check commands in ``rules``.
 
-    If the check failed with the agents' work, it was also tried without that work.
+    ``passes_on_branch`` says that the check failed with the agents' work, but passed on the user's branch without that
+    work.
     """
 
     rules: TaskRules
@@ -74,7 +80,10 @@ class _TrialOutcome:
 
 @dataclass(frozen=True, slots=True)
 class TrialRunner:
-    """Performs the trial runs of one start. ``confirm`` asks the user a question, if a user is present."""
+    """Performs the trial runs of the setup and check commands for one start of `swoosh up`.
+
+    ``confirm`` asks the user a question, and is None if no user is present.
+    """
 
     workspaces: WorkspaceFactory
     check_seconds: float
@@ -122,9 +131,9 @@ class TrialRunner:
     async def _try_candidate_checks(
         self, found: Sequence[DetectedCheck], rules: TaskRules, options: RuleOptions, commit: str, own: str
     ) -> _TrialOutcome:
-        """Try each way to run the tests, and return the first outcome that works.
+        """Try each detected test command in ``found``, and return the outcome of the first command that works.
 
-        If none works, return the first failure.
+        If no command works, return the outcome of the first failure.
         """
         chooses_setup = not rules.setup and options.setup is None
         failed: list[_TrialOutcome] = []
@@ -175,13 +184,18 @@ class TrialRunner:
         warning = f"{format_no_check_warning(rules)}, because {format_already_failing_error(rules)}\n{failure}"
         return TriedRules(replace(rules, check=""), (warning, *others))
 
-    async def has_passed(self, commit: str, rules: TaskRules) -> bool:
-        """Return whether the last trial that has passed was the same as this one would be."""
+    async def has_same_trial_passed(self, commit: str, rules: TaskRules) -> bool:
+        """Return whether a trial run with the same files, rules and environment has already passed, so that it need
+        not be repeated.
+        """
         inputs = await passed_trial.hash_trial_inputs(self.workspaces, commit, rules, self.check_seconds)
         return passed_trial.load_passed_trial(self.workspaces.home, inputs) is not None
 
     async def run_unless_passed(self, commit: str, rules: TaskRules) -> TrialRunResult:
-        """Run the trial, unless the same one has passed before. Raises what ``trial_run`` raises."""
+        """Run the trial of the setup and check on ``commit``, unless an identical trial has passed before.
+
+        Raise the same errors as ``run_trial``.
+        """
         home = self.workspaces.home
         commands = " and ".join(f"`{command}`" for command in (rules.setup, rules.check) if command) or "a workspace"
         inputs = await passed_trial.hash_trial_inputs(self.workspaces, commit, rules, self.check_seconds)
@@ -223,7 +237,10 @@ class TrialRunner:
 
 
 async def _find_commit_without_agent_work(home: Home, rules: TaskRules, commit: str) -> str:
-    """Return the tip of the user's branch, or ``commit`` itself if that has the same files."""
+    """Return the tip of the user's branch, which lacks the agents' work.
+
+    Return ``commit`` itself if it has the same files, or if the project delivers pull requests.
+    """
     if rules.delivery:
         return commit
     own = (await Branches(home.git_folder, home.remote).tips(rules.base)).get(rules.base, commit)
@@ -231,7 +248,10 @@ async def _find_commit_without_agent_work(home: Home, rules: TaskRules, commit: 
 
 
 async def find_unmerged_base_tip(home: Home, rules: TaskRules) -> str | None:
-    """Return the newest commit of the base branch, if the target exists and does not contain it yet."""
+    """Return the newest commit of the base branch, if the target branch exists and does not contain that commit yet.
+
+    Otherwise return None.
+    """
     if rules.delivery:  # agents begin on the base branch itself
         return None
     branches = Branches(home.git_folder, home.remote)
@@ -243,9 +263,9 @@ async def find_unmerged_base_tip(home: Home, rules: TaskRules) -> str | None:
 
 async def compute_start_commit(workspaces: WorkspaceFactory, rules: TaskRules) -> str:
     """Return the commit on which agents will begin, once the merger has brought the user's newest commits into the
-    target.
+    target branch.
 
-    Those commits count, because they may be the user's fix for what the last trial run found.
+    The user's newest commits are included because they may fix the problem that the last trial run found.
     """
     tip, newest = (
         await GitRepository(workspaces).find_start_commit(rules),
@@ -262,7 +282,11 @@ async def detect_test_commands(home: Home, commit: str) -> list[DetectedCheck]:
     """Return the usual test commands of the repository at this commit, with the likeliest first."""
     repository = Git(home.git_folder)
     entries = [line.partition("\t") for line in await repository.read_entries("ls-tree", "-rtz", commit)]
-    blobs = {path: about.split()[2] for about, _, path in entries if " blob " in about and is_content_needed(path)}
+    blobs = {
+        path: about.split()[2]
+        for about, _, path in entries
+        if " blob " in about and is_content_needed_for_detection(path)
+    }
     contents = {path: await repository("cat-file", "blob", blob) for path, blob in blobs.items()}
     files = ProjectFiles({path for _, _, path in entries}, contents)
     return detect_check_commands(files, lambda program: shutil.which(program) is not None)

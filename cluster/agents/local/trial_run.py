@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from cluster.agents.checks.caches import CheckCaches
 from cluster.agents.checks.result import CheckResult, CheckStatus
-from cluster.agents.checks.running import run_commands
+from cluster.agents.checks.running import run_setup_and_check
 from cluster.agents.git.command import MERGER_NAME, Git
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
@@ -26,9 +26,9 @@ _LISTED_FILES_MAX = 8
 
 @dataclass(frozen=True, slots=True)
 class TrialRunResult:
-    """Holds the result of a trial run.
+    """Holds the result of a trial run of the project's setup, check and commit hooks.
 
-    Each warning names the next step. If the check has failed, the first warning says so.
+    Each warning tells the user what to do next. If the check has failed, the first warning says so.
     """
 
     check: CheckResult
@@ -58,7 +58,7 @@ async def run_trial(
         SetupFailed: the setup command failed.
         RepositoryError: no workspace can be made.
     """
-    workspace = await workspaces.open_clean("trial", commit, rules, setup=False)
+    workspace = await workspaces.create_clean_workspace("trial", commit, rules, setup=False)
     try:
         at_first = await _list_unignored_changes(workspace)
         unusable = CheckCaches(workspaces.root, workspace.folder, rules.caches or ()).unusable
@@ -66,7 +66,7 @@ async def run_trial(
         await workspace.run_setup(rules, progress.record_output_line)
         after_setup = await _list_unignored_changes(workspace)
         progress.begin_step(f"running `{rules.check}`")
-        result = await run_commands(
+        result = await run_setup_and_check(
             workspaces, workspace, "", rules.check, seconds, on_line=progress.record_output_line
         )
         warnings = [] if result.passed else [await _format_failed_check_warning(workspaces.home, workspace, result)]
@@ -115,9 +115,10 @@ async def _format_failed_check_warning(home: Home, workspace: GitWorkspace, resu
 
 
 async def _find_missing_ignored_files(home: Home, workspace: GitWorkspace) -> list[str]:
-    """Return the ignored files and folders, other than caches, that only the user's checkout has.
+    """Return the files and folders that git ignores and that the user's checkout has but the workspace lacks, except
+    caches.
 
-    Top-level ones come first.
+    Paths at the top level come first.
     """
     if home.top == home.git_folder:
         return []

@@ -39,7 +39,10 @@ def format_subfolder_warning(folder: Path) -> str:
 
 
 class UncommittedFileFinder:
-    """Finds the files that tasks name and that only the user's checkout has. Each is reported until it is committed."""
+    """Finds the files that tasks mention but that are not committed, so that only the user's checkout has them.
+
+    Each such file is reported until it is committed.
+    """
 
     def __init__(self, home: Home, start: Path, say: Callable[[str], None]) -> None:
         self._home, self._start, self._say = home, start.as_posix(), say
@@ -51,7 +54,7 @@ class UncommittedFileFinder:
         return [UserNotice(NoticeKind.UNCOMMITTED, _format_uncommitted_warning(self._unseen))] if self._unseen else []
 
     async def watch_board(self, board: Board, clock: Clock) -> None:
-        """Keep checking newly added tasks until cancelled."""
+        """Periodically check newly added tasks for mentions of uncommitted files, until this is cancelled."""
         while True:
             await clock.sleep(POLL_INTERVAL_SECONDS)
             with suppress(ClientError):
@@ -73,7 +76,7 @@ class UncommittedFileFinder:
             self._read.update(map(_hash_task_content, new))
 
     async def _find_missing_in_workspace(self, paths: set[str], branch: str) -> set[str]:
-        """Return the paths that a workspace lacks.
+        """Return those of ``paths`` that an agent's workspace on ``branch`` would lack.
 
         Skip ignored folders, because a build creates them in the workspace too.
         """

@@ -1,8 +1,9 @@
 """Implements one run of `swoosh up`: it starts the cluster, prepares the project, and runs the merger and the agents
 until stopped.
 
-Everything that can be refused is refused before anything is created. When any part ends, for whatever reason, all
-others are stopped in order: first the agents, which need the cluster to give their tasks back, and the nodes last.
+The options are validated as far as possible before anything is created. When any component ends, for whatever reason,
+all other components are stopped in order. The agents stop first, because they need the cluster to give their tasks
+back, and the nodes stop last.
 """
 
 from __future__ import annotations
@@ -15,14 +16,14 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from cluster.agents.actions.goals import add_goal_once
-from cluster.agents.connecting import open_client
+from cluster.agents.actions.goals import add_goal_if_missing
+from cluster.agents.connecting import open_repository_client
 from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
 from cluster.agents.local.awake import keep_awake
 from cluster.agents.local.background import hold_up_lock, reject_agent_callers
-from cluster.agents.local.council import CouncilOptions, settle_council
+from cluster.agents.local.council import CouncilOptions, apply_council_options
 from cluster.agents.local.delivery import DeliveryRunner, apply_delivery_options, format_missing_forge_warning
 from cluster.agents.local.files import no_check_marker_path
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
@@ -37,7 +38,7 @@ from cluster.agents.local.membership import (
 )
 from cluster.agents.local.monitor import RunDisplay, RunLog, RunMonitor
 from cluster.agents.local.nodes import LocalNodes
-from cluster.agents.local.plan_checkout import PlanCheckout
+from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import build_report_from_record, load_run_record, read_last_base_branch
 from cluster.agents.local.remote import diagnose_remote, wait_for_remote
@@ -84,18 +85,17 @@ from swoosh.state import TaskRules
 
 TARGET_POLL_SECONDS = 1.0
 EXPECTED_ERRORS = (RepositoryError, ServiceFailed, OSError, ValueError)
-"""These errors have a message that tells the user what to do."""
+"""Lists the error types whose messages tell the user what to do, and so need no traceback."""
 
 
 @dataclass(frozen=True, slots=True)
 class UpOptions:
     """Holds the user's options for `swoosh up`.
 
-    ``plans`` are the files and folders with tasks, and ``tag`` is a Task Master tag.
-
-    ``on_terminal`` means that the output goes to a terminal. Any other destination may store it, and so gets no token.
-    ``notify`` are the URLs for notifications, which contain secrets. With ``plan_only``, the id of a goal, one agent
-    plans for that goal, and no other work is done or merged. ``confirm`` asks the user a question, if a user is
+    ``plans`` are the files and folders with tasks, and ``tag`` is a Task Master tag. ``on_terminal`` means that the
+    output goes to a terminal. The page's token is printed only then, because any other destination may store the
+    output. ``notify`` are the URLs for notifications, which contain secrets. If ``plan_only`` is the id of a goal, one
+    agent plans that goal, and no other work is done or merged. ``confirm`` asks the user a question, if a user is
     present.
     """
 
@@ -135,7 +135,7 @@ async def run_swoosh_up(
         await check_notification_urls(request.notify, clock)
     on_sandbox = list[str]()
     plans = await PlanSync.read(
-        await PlanCheckout.from_home(home, request.tag), request.plans, request.rules.base, clock
+        await GitPlanFiles.from_home(home, request.tag), request.plans, request.rules.base, clock
     )
     base = await project.choose_default_base(home, request.rules.base)
     agents = request.agents
@@ -168,7 +168,7 @@ async def run_swoosh_up(
             running.append(asyncio.ensure_future(nodes.run()))
         try:
             async with (
-                open_client(home, home.key(), Policy(budget=START_TIMEOUT_SECONDS)) as client,
+                open_repository_client(home, home.key(), Policy(budget=START_TIMEOUT_SECONDS)) as client,
                 serve_page(home, request.page_port, clock, log.say, log.write_to_file) as (page, port),
             ):
                 notifier = Notifier(request.notify, home, page.build_view_source, build_page_url(port), clock, log.say)
@@ -220,7 +220,7 @@ class _UpRun:
     notices: dict[NoticeKind, UserNotice] = field(default_factory=dict)
     start: StartupDecision = field(init=False)
     council: BoardCouncil | None = field(init=False)
-    """The project's council as it was at the start."""
+    """Holds the project's council as it was when the run started."""
     unseen: UncommittedFileFinder = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -253,7 +253,7 @@ class _UpRun:
             tried = await trials.try_rules(tried.rules, start)
         await project.store_rules(board, start.rights, stored, tried.rules)
         council = self.request.council if start.rights.may_merge else CouncilOptions()
-        await settle_council(board, council, agents.by_role if agents else (), say)
+        await apply_council_options(board, council, agents.by_role if agents else (), say)
         if warning := warn_of_money_only_budget(
             options.task_budget, options.day_budget, agents.run_budget if agents else None
         ):
@@ -264,11 +264,11 @@ class _UpRun:
             await project.accept_approved_submissions(self.client, board, say)
         await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
         if goal := start.options.goal:
-            say(describe_goal_status(goal.id, await add_goal_once(board, goal)))
+            say(describe_goal_status(goal.id, await add_goal_if_missing(board, goal)))
         seen, queue = await board.read_with_queue()
         self.council = seen.council
         if seen.council and agents:
-            agents.check_council(seen.council, only_plans=self.request.plan_only is not None)
+            agents.require_usable_for_council(seen.council, only_plans=self.request.plan_only is not None)
         self.unseen = UncommittedFileFinder(home, resolve_start_folder(home, self.request.repository), say)
         await self.unseen.check_new_tasks(seen)
         url = build_page_url(self.page_port)
@@ -291,7 +291,9 @@ class _UpRun:
         )
 
     async def _decide_start(self) -> StartupDecision:
-        """Ask the policy what this run does, and drop the forge options and plans that the key has no rights for."""
+        """Decide what this run of `swoosh up` does, and ignore the forge options and plans for which the user's key
+        has no rights.
+        """
         request = self.request
         start = decide_startup(
             BoardOptions(
@@ -336,7 +338,10 @@ class _UpRun:
     async def run_components(
         self, record: RunRecord, stopped: asyncio.Future[object], running: Sequence[asyncio.Future[object]]
     ) -> RunRecord:
-        """Run all components until one of them, or of those already ``running``, ends. Return the final record."""
+        """Run all components of `swoosh up` until one of them ends, or until one of the futures in ``running`` ends.
+
+        Return the run's final record.
+        """
         home, board, agents = self.home, self.board, self.request.agents
         repository = GitMergeRepository(home, self.clock, self.sandbox)
         deliverer = DeliveryRunner(board, repository, self.forge, self.clock, self.log.say, self.request.check_seconds)
@@ -385,7 +390,9 @@ class _UpRun:
         self.log.say(text)
 
     async def notify_of_end(self, error: str | None, stopped: asyncio.Future[object]) -> None:
-        """Send the last notification, unless the user has stopped the run or does so meanwhile."""
+        """Send the notification that the run has ended, unless the user has stopped the run or stops it while the
+        notification is being sent.
+        """
         now_ms = self.page.now_ms
         ending = (
             partial(add_run_failed_event, error=error, day=format_utc_day(now_ms))
@@ -402,7 +409,7 @@ class _UpRun:
     async def _run_notifier(self, monitor: RunMonitor) -> None:
         """Send notifications once the agents are running.
 
-        Before the reviewers start, every submission would seem to need the user.
+        The notifier waits because, before the reviewers start, every submission would seem to need the user's review.
         """
         if self.request.agents:
             await monitor.agents_started.wait()
@@ -415,7 +422,10 @@ class _UpRun:
             await asyncio.Event().wait()
 
     async def _wait_for_remote(self) -> None:
-        """Let the other components begin once the remote is usable. Then wait until cancelled."""
+        """Wait until the git remote is reachable, and then let the other components begin.
+
+        Afterwards, wait until cancelled.
+        """
         await wait_for_remote(self.forge, self.clock)
         self.log.say(f"The remote {self.home.remote} can be used again.")
         del self.notices[NoticeKind.REMOTE]
@@ -430,9 +440,10 @@ class _UpRun:
     async def _run_agents(
         self, agents: AgentOptions, rules: TaskRules, monitor: RunMonitor, deliverer: DeliveryRunner
     ) -> None:
-        """Run the agents, once the target has the user's newest commits or the merger has said why it does not.
+        """Run the agents, once the target branch has the user's newest commits or the merger has reported why it cannot
+        get them.
 
-        Agents that end when nothing is left to do first wait for the updates from the forge.
+        With ``--until-done``, first wait until the board has the latest changes from the forge.
         """
         await self.remote_is_usable.wait()
         teams = agents.build_teams(self.home, rules.approvals, self.clock, self.council)

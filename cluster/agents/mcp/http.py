@@ -1,10 +1,13 @@
-"""Serves the Model Context Protocol over HTTP to several agents on this machine. The agent ada uses ``/mcp/ada``.
+"""Serves the Model Context Protocol over HTTP to several agents on this machine.
 
-An agent's tasks are reopened once it has neither called nor listened for half an hour. Older versions of the protocol
-have sessions, which a client can end sooner. Since version 2026-07-28, a server cannot tell that a client has ended.
+For example, an agent named ada uses ``/mcp/ada``.
 
-Callers send no token. So only this machine can reach the server, and its other users are refused unless they are
-admitted. A web page whose host name was made to point to this machine is refused too.
+An agent's tasks are reopened once the agent has neither called nor listened for half an hour. Older versions of the
+protocol have sessions, which a client can end sooner. Since protocol version 2026-07-28, a server cannot tell that a
+client has ended.
+
+Callers send no token. So the server is reachable only from this machine, and refuses the machine's other users unless
+--allow-other-users is given. It also refuses a web page whose host name was made to point to this machine.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ from cluster.agents.mcp.session import LazySession, join_project
 from cluster.agents.mcp.tools import McpTools
 from cluster.runtime import system
 from cluster.runtime.clock import Clock, wait_until_deadline
-from swoosh.regions.board.fields import check_ids
+from swoosh.regions.board.fields import check_task_ids
 
 MCP_PATH_PREFIX = "/mcp/"
 IDLE_TIMEOUT_SECONDS = 1_800.0
@@ -95,7 +98,7 @@ class AgentRouter:
         name = scope["path"].removeprefix(MCP_PATH_PREFIX)
         answer = self._refuse_other_user(scope) or await self._guard.validate_request(Request(scope))
         try:
-            check_ids("the agent's name in the address", name)
+            check_task_ids("the agent's name in the address", name)
         except ValueError as error:
             answer = answer or PlainTextResponse(f"{error}; use for example {MCP_PATH_PREFIX}ada\n", 404)
         await (answer or self._get_or_create_endpoint(name).handle_request)(scope, receive, send)
@@ -114,7 +117,11 @@ class AgentRouter:
 
 
 class _ServerWithoutSignals(uvicorn.Server):
-    """Leaves signal handling to the command, which has to release its tasks before the process exits."""
+    """Is a uvicorn server that installs no signal handlers.
+
+    The `swoosh mcp` command handles signals itself, because it has to release its agents' tasks before the process
+    exits.
+    """
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:

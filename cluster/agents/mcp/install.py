@@ -1,6 +1,6 @@
 """Tells coding agents about `swoosh mcp`, in the files that they read in a repository. The adapters name those files.
 
-An existing file keeps every character; new text is only inserted. A file that cannot be parsed, such as JSON with
+No existing character of a file is changed; new text is only inserted. A file that cannot be parsed, such as JSON with
 comments, is left for the user to edit.
 """
 
@@ -40,7 +40,7 @@ class InstallFileChange(NamedTuple):
     text: str | None
 
 
-def plan_file_changes(top: Path, name: str, program: str) -> Iterator[InstallFileChange]:
+def plan_mcp_install_changes(top: Path, name: str, program: str) -> Iterator[InstallFileChange]:
     """Yield the additions to a repository's files that let this agent use the MCP server.
 
     Raises:
@@ -82,7 +82,10 @@ def _append_paragraph(text: str, added: str) -> str:
 
 
 def _format_toml_table(servers: str, server: Mapping[str, Any]) -> str:
-    """Format the server's entry as a TOML table. These values have the same syntax in JSON and TOML."""
+    """Format the MCP server's entry as a TOML table.
+
+    The values are written as JSON, which has the same syntax as TOML for these values.
+    """
     lines = (f"{key} = {json.dumps(value, ensure_ascii=False)}\n" for key, value in server.items())
     return f"[{servers}.{SERVER}]\n{''.join(lines)}"
 

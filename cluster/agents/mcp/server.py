@@ -1,7 +1,7 @@
 """Offers the tools of ``tools.py`` to an agent in an interactive session, through the Model Context Protocol.
 
-Over standard input and output, a process serves the agent that started it. That agent is present until it closes the
-input. http.py serves several agents.
+Over standard input and output, one process serves only the agent that started it. That agent counts as present until it
+closes the input. http.py serves several agents over HTTP.
 """
 
 from __future__ import annotations
@@ -67,6 +67,8 @@ def _report_expected_errors(tool: ToolFunction) -> Callable[..., Awaitable[str |
 
 
 async def serve_over_stdio(where: Path, word: str, clock: Clock, labels: Sequence[str] = ()) -> None:
-    """Serve the program that started this one, until it closes standard input."""
+    """Serve MCP over standard input and output to the agent that started this process, until the agent closes
+    standard input.
+    """
     async with LazySession(lambda: join_project(where, word, clock)) as session:
         await build_mcp_server(McpTools(session.get_session, labels)).run_stdio_async()

@@ -1,9 +1,10 @@
 """Holds the name, key and attempts of an agent that takes part through MCP, for as long as its session lasts.
 
-When the session ends, its tasks are reopened at once. That does not count as a failed attempt, and the work is kept.
+When the session ends, the agent's tasks are reopened at once. That does not count as a failed attempt, and the work is
+kept.
 
-Workspaces are outside the user's checkout. Some programs can only change files below the folder in which they were
-started. Their workspaces are below ``.swoosh`` in the checkout, which git ignores.
+Workspaces are normally outside the user's checkout. But some agent programs can change files only below the folder in
+which they were started. The workspaces of those agents are below ``.swoosh`` in the checkout, which git ignores.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ from typing import Self
 from cluster.agents import names
 from cluster.agents.adapters.registry import can_edit_outside_its_folder
 from cluster.agents.checks.running import read_check_timeout
-from cluster.agents.connecting import open_client
+from cluster.agents.connecting import open_repository_client
 from cluster.agents.evidence.checker import GitEvidenceChecker
-from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import (
@@ -39,7 +40,7 @@ from cluster.agents.runner.connection import AgentConnection
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.start import register_and_announce
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.agents.workspace.location import IN_CHECKOUT_FOLDER_NAME
+from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait
@@ -49,16 +50,20 @@ from swoosh.state import AttemptCause, TaskState
 
 LEASE_SECONDS = 180.0
 BOARD_POLL_SECONDS = 2.0
-"""A session with a task reads the board at this interval, to save its work at once if a person stops that task."""
+"""Sets how often an MCP session that holds a task reads the board, so that the work is saved at once if a person
+stops the task.
+"""
 RETRY_POLICY = Policy(budget=10.0)
 _EXPECTED_ERRORS = (StepNotAccepted, ClientError, RepositoryError, OSError)
 
 
 class McpAgentSession:
-    """Manages one agent's attempts. It does not retry calls: the agent reads the error and decides whether to retry.
+    """Manages the attempts of one agent that takes part through MCP.
 
-    ``inside`` is the workspace in which the server was started, if any. That attempt already has its task. ``home`` is
-    the folder that is searched for the output of checks.
+    It does not retry calls: the agent reads the error and decides whether to retry.
+
+    ``inside`` is the workspace in which the MCP server was started, if any. An agent in such a workspace already has
+    its task. ``home`` is the repository folder that is searched for the output of checks.
     """
 
     def __init__(
@@ -66,7 +71,7 @@ class McpAgentSession:
         agent: AgentIdentity,
         connection: AgentConnection,
         repository: GitRepository,
-        examiner: Examiner,
+        examiner: SubmissionExaminer,
         inside: Path | None = None,
         home: Home | None = None,
     ) -> None:
@@ -134,9 +139,9 @@ class McpAgentSession:
             tasks.pop(attempt.name, None)
 
     async def refresh_board(self) -> FullBoardSnapshot:
-        """Read the board.
+        """Read and return the current board.
 
-        If a person has stopped or dropped one of the agent's tasks, save its work for the next agent.
+        If a person has stopped or dropped one of the agent's tasks, also save the work on that task for the next agent.
         """
         attempts = [(each, each.number) for each in self.held.values()]  # the snapshot is newer than these claims
         snapshot = await self.connection.read_snapshot()
@@ -145,7 +150,7 @@ class McpAgentSession:
             if lost and lost.is_stopped and self.held.get(attempt.name) is attempt:
                 self.lost[attempt.name], self._untold[attempt.name] = self.held.pop(attempt.name), lost
                 with suppress(RepositoryError, OSError):  # the workspace stays
-                    await _save_and_publish_aside(attempt)
+                    await _save_and_publish_on_separate_branch(attempt)
                 await attempt.report_lost_claim(slept=False)
         return snapshot
 
@@ -155,7 +160,10 @@ class McpAgentSession:
         return untold
 
     async def renew_claims_forever(self) -> None:
-        """Send heartbeats forever. If a claim expired while the machine slept, claim the task again if it is free."""
+        """Send heartbeats for the agent's tasks forever.
+
+        If a claim expired while the machine slept, claim the task again if no other agent has it.
+        """
         clock, seconds = self.connection.clock, self.connection.heartbeat_seconds
         while True:
             due = clock.monotonic() + seconds
@@ -193,14 +201,14 @@ class McpAgentSession:
                     await _close_ended_attempt(attempts.popitem()[1])
 
 
-async def _save_and_publish_aside(attempt: TaskAttempt) -> None:
+async def _save_and_publish_on_separate_branch(attempt: TaskAttempt) -> None:
     if saved := await attempt.save_work():
         await attempt.publish_on_separate_branch(saved)
 
 
 async def _close_ended_attempt(attempt: TaskAttempt) -> None:
     """Delete the workspace of an ended attempt, after saving anything that was written there since it ended."""
-    await _save_and_publish_aside(attempt)
+    await _save_and_publish_on_separate_branch(attempt)
     await attempt.close_workspace()
 
 
@@ -223,9 +231,9 @@ async def join_project(
     member, folder = home.membership(), home.folder / "agents"
     repository = GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF, root=_choose_workspace_root(home, word)))
     checker = GitEvidenceChecker(WorkspaceFactory(home, clock, SandboxMode.OFF), read_check_timeout(home))
-    examiner = Examiner(checker, EvidenceMode.OFF)
+    examiner = SubmissionExaminer(checker, EvidenceMode.OFF)
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(open_client(home, home.key(), RETRY_POLICY))
+        client = await stack.enter_async_context(open_repository_client(home, home.key(), RETRY_POLICY))
         if home.agent_name is not None:  # `swoosh agent` has started this agent: it has its key, and its one task
             agent = AgentIdentity(home.agent_name, home.agent_name)
             yield McpAgentSession(
@@ -246,7 +254,7 @@ async def join_project(
 
 def _choose_workspace_root(home: Home, word: str) -> Path | None:
     """Return the folder for the workspaces of this kind of agent, or None for the default folder."""
-    return None if can_edit_outside_its_folder(word) else home.top / IN_CHECKOUT_FOLDER_NAME
+    return None if can_edit_outside_its_folder(word) else home.top / IN_CHECKOUT_WORKSPACES_FOLDER
 
 
 class LazySession:

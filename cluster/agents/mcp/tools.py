@@ -3,7 +3,8 @@
 server.py offers the public methods of ``McpTools``, and agents read their docstrings as the tools' descriptions. A
 response is a short text. A tool that cannot do its job raises ``ToolRefusal``, which says what to do next.
 
-SWOOSH cannot interrupt such an agent. So each response ends with updates on its tasks: messages, stops or a pause.
+SWOOSH cannot interrupt an interactive agent. So each response ends with updates on the agent's tasks: new messages,
+stops or a pause.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Any, Concatenate, ParamSpec
 from cluster.agents.checks.output_location import describe_output_location
 from cluster.agents.evidence.examiner import ExaminationFailure
 from cluster.agents.home import Home
-from cluster.agents.interfaces import NO_CHANGE, GateRefusal, RepositoryError, SavedWork, Submission
+from cluster.agents.interfaces import NO_CHANGE_SUBMISSION, GateRefusal, RepositoryError, SavedWork, Submission
 from cluster.agents.mcp.session import McpAgentSession
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import outcomes, supervision
@@ -43,7 +44,7 @@ from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import AttemptCause, BoardTask, RunningCheck, TaskState
 
-MAX_LISTED_TASKS = 15
+LISTED_TASKS_MAX = 15
 _PAUSE_NOTICE_PREFIX = "Begin no task and no review now. Tell your user: "
 
 P = ParamSpec("P")
@@ -73,10 +74,13 @@ def _append_task_updates(
 
 
 class McpTools:
-    """Implements the tools of one agent. Each tool calls ``session``, because the agent joins only with its first call.
+    """Implements the MCP tools of one agent.
 
-    The agent takes tasks that need no other labels than ``labels``. It is not announced as a pool, since it never takes
-    a task without being asked.
+    Each tool gets the session by calling ``session``, because the agent joins the project only with its first tool
+    call.
+
+    The agent takes only tasks whose required labels are all among ``labels``. It is not announced to the cluster as a
+    pool of workers, since it never takes a task without being asked.
     """
 
     def __init__(self, session: Callable[[], Awaitable[McpAgentSession]], labels: Sequence[str] = ()) -> None:
@@ -101,7 +105,7 @@ class McpTools:
     async def claim(self, task: str = "") -> str:
         """Take a task, or the next open one. The answer has its text and the folder to work in."""
         session = await self._session()
-        _check_free_to_choose(session, "Claim")
+        _check_not_started_for_one_task(session, "Claim")
         snapshot = await session.refresh_board()
         attempt = session.held.get(task or next(iter(session.held), ""))
         if attempt is None:
@@ -109,7 +113,7 @@ class McpTools:
                 raise ToolRefusal(f"{_PAUSE_NOTICE_PREFIX}{hold.reason}")
             _check_not_goal(task, snapshot.board)
             _check_not_stuck(task, snapshot.board)
-            _check_labels(task, snapshot.board, self._labels)
+            _check_agent_has_labels(task, snapshot.board, self._labels)
             attempt = await _claim_first_available(
                 session, [task] if task else _list_claimable_tasks(session, snapshot, self._labels)
             )
@@ -140,7 +144,7 @@ class McpTools:
         attempt.summary = summary
         if saved is not None and unchanged and saved.snapshot == saved.base and not saved.strays:
             submission, evidence = (
-                await _test_submission(session, attempt, saved, NO_CHANGE),
+                await _test_submission(session, attempt, saved, NO_CHANGE_SUBMISSION),
                 UNCHANGED_EVIDENCE_PREFIX + saved.base,
             )
         elif saved is not None and (not evidence or commit or saved.snapshot != saved.base or saved.strays):
@@ -190,7 +194,7 @@ class McpTools:
     async def review(self, task: str, commit: str, approve: bool, reason: str = "") -> str:
         """Judge the work of another agent, after you have read exactly this commit. If you do not approve, say why."""
         session = await self._session()
-        _check_free_to_choose(session, "Review")
+        _check_not_started_for_one_task(session, "Review")
         connection = session.connection
         board = await connection.read_board()
         _check_not_goal(task, board)
@@ -223,7 +227,10 @@ def _list_claimable_tasks(session: McpAgentSession, snapshot: FullBoardSnapshot,
 
 
 def _check_not_goal(name: str, board: BoardSnapshot) -> None:
-    """Refuse a task that is a goal. A session cannot submit a plan, and only a person decides on one."""
+    """Raise ``ToolRefusal`` if the task ``name`` is a goal.
+
+    An MCP session cannot submit a plan for a goal, and only a person decides on such a plan.
+    """
     if name in board.tasks and board.tasks[name].goal and not board.tasks[name].commit:
         raise ToolRefusal(
             f"{name} is a goal, so choose another task. An agent that SWOOSH starts plans it, and your user decides on "
@@ -231,7 +238,7 @@ def _check_not_goal(name: str, board: BoardSnapshot) -> None:
         )
 
 
-def _check_labels(name: str, board: BoardSnapshot, labels: Sequence[str]) -> None:
+def _check_agent_has_labels(name: str, board: BoardSnapshot, labels: Sequence[str]) -> None:
     needed = board.tasks[name].labels if name in board.tasks else None
     if missing := list_missing_labels(build_own_worker_pool(labels), needed or ()):
         raise ToolRefusal(
@@ -241,7 +248,7 @@ def _check_labels(name: str, board: BoardSnapshot, labels: Sequence[str]) -> Non
 
 
 async def _claim_first_available(session: McpAgentSession, names: Sequence[str]) -> TaskAttempt:
-    """Claim the first of these tasks that another agent does not claim first."""
+    """Claim the first task in ``names`` that no other agent has claimed meanwhile, and return the attempt."""
     lost: ClaimLost | None = None
     for name in names:
         try:
@@ -252,9 +259,9 @@ async def _claim_first_available(session: McpAgentSession, names: Sequence[str])
 
 
 def _check_not_stuck(name: str, board: BoardSnapshot) -> None:
-    """Refuse a stuck task, and say why it waits for a person, such as for its budget.
+    """Raise ``ToolRefusal`` if the task ``name`` is stuck, and say why it waits for a person, such as a spent budget.
 
-    A refused claim would not say that.
+    The cluster's refusal of a claim would not give that reason.
     """
     if name in board.tasks and board.tasks[name].state == TaskState.STUCK:
         raise ToolRefusal(
@@ -264,7 +271,7 @@ def _check_not_stuck(name: str, board: BoardSnapshot) -> None:
 
 async def _find_own_attempt(session: McpAgentSession, task: str) -> TaskAttempt:
     """Return the agent's attempt at the named task, or its only attempt if it names no task."""
-    _check_free_to_choose(session, "Claim")
+    _check_not_started_for_one_task(session, "Claim")
     await session.refresh_board()
     has = list(session.held or session.lost)
     if not task and len(has) > 1:
@@ -282,7 +289,10 @@ async def _find_own_attempt(session: McpAgentSession, task: str) -> TaskAttempt:
 
 
 def _check_messages_read(session: McpAgentSession, attempt: TaskAttempt, tool: str) -> None:
-    """Refuse to end an attempt if its agent has an unread message. The message is then appended to the refusal."""
+    """Raise ``ToolRefusal`` if the agent wants to end its attempt while it has an unread message.
+
+    The tool wrapper then appends that message to the refusal.
+    """
     if supervision.list_unread_messages(session.connection.latest_snapshot.board.tasks[attempt.name], attempt.messages):
         raise ToolRefusal(f"{attempt.name} is still yours: act on the new message first, and then call `{tool}` again")
 
@@ -321,10 +331,11 @@ async def _test_submission(
     return tested
 
 
-def _check_free_to_choose(session: McpAgentSession, verb: str) -> None:
-    """Refuse an agent that was started for one specific task.
+def _check_not_started_for_one_task(session: McpAgentSession, verb: str) -> None:
+    """Raise ``ToolRefusal`` if the agent was started for one specific task, and so may not choose other work.
 
-    Also check the folder, because not every agent passes its environment variables on to its MCP servers.
+    Besides SWOOSH_TASK_ID, check whether the server runs in a workspace, because not every agent passes its environment
+    variables on to its MCP servers.
     """
     given = os.environ.get("SWOOSH_TASK_ID")
     if given or session.inside:
@@ -397,9 +408,9 @@ def _format_overview(session: McpAgentSession, snapshot: FullBoardSnapshot, labe
 def _format_task_list(title: str, names: list[str], board: BoardSnapshot) -> Iterator[str]:
     if names:
         yield f"{title}:"
-        yield from (f"- {name}: {text.to_one_line(board.tasks[name].title)}" for name in names[:MAX_LISTED_TASKS])
-    if len(names) > MAX_LISTED_TASKS:
-        yield f"- and {len(names) - MAX_LISTED_TASKS} more"
+        yield from (f"- {name}: {text.to_one_line(board.tasks[name].title)}" for name in names[:LISTED_TASKS_MAX])
+    if len(names) > LISTED_TASKS_MAX:
+        yield f"- and {len(names) - LISTED_TASKS_MAX} more"
 
 
 def _describe_task(

@@ -31,9 +31,10 @@ _CACHED_MERGES_MAX = 1_024
 
 
 class PassedBatch(NamedTuple):
-    """A batch of tasks that have passed ``check`` together.
+    """Holds a batch of tasks that have passed ``check`` together.
 
-    ``rebased`` names the tasks whose change was applied to the target, instead of their commit being merged.
+    ``rebased`` names the tasks whose change was applied to the target branch as a new commit, instead of their own
+    commit being merged.
     """
 
     batch: list[BatchItem]
@@ -42,9 +43,10 @@ class PassedBatch(NamedTuple):
 
 
 class BatchTester:
-    """Tests batches of submissions on the target for one merger, and sends back those that conflict or fail.
+    """Tests batches of submissions on top of the target branch for one merger, and sends back the submissions that
+    conflict or fail.
 
-    Its state only saves time: it caches trial merges, and remembers when to check a broken target again.
+    Its state only saves time: it caches trial merges, and remembers when to check a failing target branch again.
     """
 
     def __init__(
@@ -63,13 +65,15 @@ class BatchTester:
         """The submissions for which git has failed, each with git's error."""
 
     def reset_errors(self) -> None:
-        """Forget earlier errors of git, so that the affected submissions are tried again."""
+        """Forget earlier git errors, so that the submissions which those errors affected are tried again."""
         self._batch_size_limit, self._unusable = decision.BATCH_MAX, {}
 
     async def advance(
         self, snapshot: QueueSnapshot, target: TargetBranchState, names: Sequence[str]
     ) -> PassedBatch | PassOutcome:
-        """Take the next step with these waiting tasks: run one check, send tasks back, or return a passed batch."""
+        """Take the merge queue's next step for the waiting tasks ``names``: run one check, send tasks back, or
+        return a batch that has passed.
+        """
         tip = TrialMerge(target.tip, await self._repository.tree(target.tip))
         results = snapshot.check_results(tip.tree)
         self._broken_target.update(results)
@@ -92,7 +96,7 @@ class BatchTester:
             case decision.CheckTarget():
                 await self._checks.run(snapshot, CheckPurpose.TARGET, tip, retest=results.is_target_broken)
                 self._broken_target.mark_target_checked()
-            case decision.BlameFirst(check):
+            case decision.BlameFirstCandidate(check):
                 name = candidates[0].task
                 is_rebased = bool(await self._find_own_change(snapshot, target, name))
                 failure = await self._explainer.explain_failure(snapshot, target, name, check, is_rebased=is_rebased)
@@ -110,7 +114,10 @@ class BatchTester:
     async def _merge_alone(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str
     ) -> TrialMerge | PassOutcome:
-        """Merge one submission into the target by itself. If that fails, send the task back or delay it."""
+        """Make a trial merge of the task's submission into the target branch, without other submissions.
+
+        If the merge fails, send the task back or delay it.
+        """
         task = snapshot.waiting[name]
         if task.commit in self._unusable:
             return self._delay_task(name, self._unusable[task.commit])
@@ -161,10 +168,11 @@ class BatchTester:
     async def _build_merge_chain(
         self, snapshot: QueueSnapshot, target: TargetBranchState, names: Sequence[str], results: RecordedCheckResults
     ) -> dict[str, TrialMerge] | PassOutcome:
-        """Return the trial merge of each submission on top of those before it, or CHANGED if any was sent back.
+        """Return the trial merge of each submission on top of the submissions before it, or ``CHANGED`` if any task was
+        sent back.
 
-        A submission that conflicts only with another one waits for a later batch, since the other one may fail its
-        check.
+        A submission that conflicts only with an earlier submission in the chain is left for a later batch, since the
+        earlier submission may still fail its check.
         """
         chain: dict[str, TrialMerge] = {}
         last: TrialMerge | None = None
@@ -178,7 +186,7 @@ class BatchTester:
                 self._unusable[snapshot.waiting[name].commit] = str(error)
                 merged = self._delay_task(name, str(error))
             sent_back |= merged is PassOutcome.CHANGED
-            if isinstance(merged, TrialMerge) and not self._broken_target.should_skip(merged.tree, results):
+            if isinstance(merged, TrialMerge) and not self._broken_target.should_skip_submission(merged.tree, results):
                 chain[name] = last = merged
         return PassOutcome.CHANGED if sent_back else chain
 
@@ -186,7 +194,11 @@ class BatchTester:
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, last: TrialMerge | None
     ) -> TrialMerge | PassOutcome:
         commit = snapshot.waiting[name].commit
-        if last is not None and commit not in self._unusable and await self._is_usable(snapshot, target, name):
+        if (
+            last is not None
+            and commit not in self._unusable
+            and await self._is_submission_usable(snapshot, target, name)
+        ):
             with suppress(RepositoryError):  # an earlier submission in the chain may have caused the error
                 if not isinstance(change := await self._find_own_change(snapshot, target, name), InseparableChange):
                     merged = await self.merge(last.commit, change or commit, snapshot)
@@ -196,7 +208,11 @@ class BatchTester:
         return PassOutcome.NOTHING if last is not None and isinstance(alone, TrialMerge) else alone
 
     async def _check_batch(self, snapshot: QueueSnapshot, tasks: list[str], merged: TrialMerge) -> None:
-        """Check a batch. If its workspace cannot be created, halve later batches, so that one task blocks no other."""
+        """Run the check on the merged batch ``tasks``.
+
+        If the check's workspace cannot be created, halve the size of later batches, so that one bad submission does not
+        block the others.
+        """
         try:
             await self._checks.run(snapshot, CheckPurpose.BATCH, merged, tasks)
         except (RepositoryError, OSError) as error:
@@ -205,7 +221,7 @@ class BatchTester:
             if len(tasks) == 1:
                 self._unusable[snapshot.waiting[tasks[0]].commit] = str(error)
 
-    async def _is_usable(self, snapshot: QueueSnapshot, target: TargetBranchState, name: str) -> bool:
+    async def _is_submission_usable(self, snapshot: QueueSnapshot, target: TargetBranchState, name: str) -> bool:
         commit = snapshot.waiting[name].commit
         return await self._fetch_submission(snapshot, name) and not await self._find_discarded_tip(
             snapshot, target, commit
@@ -220,14 +236,18 @@ class BatchTester:
     async def find_discarded_work(
         self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str
     ) -> ConflictReport | None:
-        """Return a conflict if merging this commit would bring back work that was discarded from the target."""
+        """Return a conflict report if merging ``commit`` would bring back work that was discarded from the target
+        branch, and otherwise None.
+        """
         if (tip := await self._find_discarded_tip(snapshot, target, commit)) is None:
             return None
         reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
         return ConflictReport(ConflictSource(ConflictCause.DISCARDED_WORK, tip), reason)
 
     async def _find_discarded_tip(self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str) -> str | None:
-        """Return the discarded tip of the target whose work a submission would bring back, if there is one."""
+        """Return the discarded former tip of the target branch whose work the submission ``commit`` would bring
+        back, or None.
+        """
         if (commit, snapshot.queue.discarded) in self._usable:
             return None
         for tip in snapshot.queue.discarded:
@@ -241,7 +261,10 @@ class BatchTester:
         return None
 
     async def merge(self, onto: str, work: str | CommitChange, snapshot: QueueSnapshot) -> TrialMerge | MergeConflict:
-        """Make a trial merge of a commit, or apply only a change, and cache the result."""
+        """Make a trial merge onto the commit ``onto``, and cache the result.
+
+        ``work`` is a commit to merge, or a change to apply without its history.
+        """
         if (onto, work) not in self._merges:
             try:
                 if isinstance(work, CommitChange):

@@ -9,11 +9,12 @@ from cluster.agents.policy.merging.check_results import RecordedCheckResults
 from cluster.runtime.clock import Clock
 
 REPAIR_RETRY_SECONDS = 3_600.0
-"""How soon the submissions that have not fixed a broken target are all tried again."""
+"""Sets how soon the submissions that have not fixed a failing target branch are all tried again."""
 
 
 class BrokenTargetRetries:
-    """Tracks when to check a broken target again, and which submissions have failed to fix it.
+    """Tracks when to check a target branch again that fails the check by itself, and which submissions have failed to
+    fix it.
 
     This state belongs to one merger, so a new merger tries every submission once more.
     """
@@ -28,17 +29,21 @@ class BrokenTargetRetries:
 
     @property
     def is_retest_due(self) -> bool:
-        """Whether it is time to check the target itself again."""
+        """Return whether it is time to run the check on the target branch by itself again."""
         return self._clock.monotonic() >= self._retest_at
 
     def update(self, results: RecordedCheckResults) -> None:
-        """Begin a new round of trying all submissions if that is due, or if the target has passed its check."""
-        if self._clock.monotonic() >= self._next_round_at or results.has_passed(results.target):
+        """Forget which submissions have failed to fix the target branch, so that all are tried again, if the retry
+        interval has passed or the target branch has passed its check.
+        """
+        if self._clock.monotonic() >= self._next_round_at or results.has_tree_passed(results.target):
             self._next_round_at, self._tried = math.inf, set()
             self._round_began = max((each.number for each in results.checks), default=0)
 
-    def should_skip(self, tree: str, results: RecordedCheckResults) -> bool:
-        """Return whether the target is broken, and the submission with this tree has failed to fix it in this round."""
+    def should_skip_submission(self, tree: str, results: RecordedCheckResults) -> bool:
+        """Return whether the target branch fails its check, and the submission that gives ``tree`` has already
+        failed to fix it in the current round of tries.
+        """
         if results.fails_to_repair_target(tree, self._round_began):
             self._tried.add((results.rules, tree))
         return results.is_target_broken and (results.rules, tree) in self._tried

@@ -1,7 +1,7 @@
 """Merges accepted submissions into the target branch, in batches that are checked together.
 
 The branch moves only if it is still at the commit on which the merges were made, and all other state that matters is in
-the log. So several mergers may serve the queue at once, and each may be killed at any time.
+the cluster's log. So several mergers may serve the queue at once, and each may be killed at any time.
 """
 
 from __future__ import annotations
@@ -16,12 +16,15 @@ from cluster.agents.merging.rebasing import write_rebased_commit
 from cluster.agents.policy.merging.target import TargetBranchState, find_checked_merge, is_merge_of_submission
 from cluster.agents.target_branch.keeper import TargetKeeper
 
-_LATEST_COMMITS = 4 * BATCH_MAX
-"""How many of the target's newest commits are searched for merges that are not recorded yet."""
+_SEARCHED_COMMITS_MAX = 4 * BATCH_MAX
+"""Limits how many of the target branch's newest commits are searched for merges that the log has not recorded yet."""
 
 
 class MergeQueueDriver:
-    """Serves the merge queue for one merger. Its methods expect a target that is at its recorded commit."""
+    """Serves the merge queue for one merger.
+
+    Its methods expect the target branch to be at the commit that the log has recorded for it.
+    """
 
     def __init__(
         self,
@@ -35,13 +38,15 @@ class MergeQueueDriver:
         self._batches, self._messages = batches, messages
 
     async def record_merges(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
-        """Record the waiting tasks whose merge is already on the target, whichever merger has put it there."""
+        """Record as merged the waiting tasks whose merge commit is already on the target branch, whichever merger
+        has put it there.
+        """
         checked = {
             name: task
             for name, task in snapshot.waiting.items()
             if any(each.passed for each in task.checks or ()) or not self._log.shares_checks
         }
-        latest = await self._repository.history(target.tip, most=_LATEST_COMMITS) if checked else []
+        latest = await self._repository.history(target.tip, most=_SEARCHED_COMMITS_MAX) if checked else []
         merges: dict[str, tuple[str, int]] = {}
         for name, task in checked.items():
             if merge := find_checked_merge(name, task, latest):
@@ -63,7 +68,7 @@ class MergeQueueDriver:
         """Take the next step with the waiting submissions, and merge a batch once it has passed its check."""
         if not snapshot.waiting:
             return PassOutcome.NOTHING
-        if not await self._keeper.can_move(target):
+        if not await self._keeper.can_move_target(target):
             return PassOutcome.BLOCKED
         step = await self._batches.advance(snapshot, target, list(snapshot.waiting))
         if isinstance(step, PassOutcome):

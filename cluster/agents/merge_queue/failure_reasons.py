@@ -16,14 +16,19 @@ from cluster.agents.policy.text import format_name_list, format_path_list, to_sh
 from swoosh.state import Check, CheckOutcome, CheckPurpose, ConflictCause, ConflictSource
 
 DIAGNOSIS_BACKLOG_MAX = 10
-"""While more submissions than this are waiting, no checks are spent on finding which task another one fails with."""
+"""Limits how many other submissions may be waiting while the merger runs extra checks to find out which merged task
+makes a submission fail. With a longer queue, that search is skipped.
+"""
 _TASKS_NAMED_MAX = 20
-_NAMES_CHARS = 700
-"""The limit for the list of task names in a reason. It leaves room for the check's output."""
+_TASK_NAMES_CHARS_MAX = 700
+"""Limits the length of the list of task names in the reason for a failure, to leave room for the check's output."""
 
 
 class SubmissionFailure(NamedTuple):
-    """The reason why a submission is sent back, and the merged task together with which it fails, if known."""
+    """Holds the reason why a submission is sent back.
+
+    ``fails_with`` is the merged task in combination with which the submission fails, if that is known.
+    """
 
     reason: str
     fails_with: str = ""
@@ -32,11 +37,12 @@ class SubmissionFailure(NamedTuple):
 async def explain_file_conflict(
     repository: MergeRepository, commit: str, files: Sequence[str], target: TargetBranchState
 ) -> ConflictReport:
-    """Report the files in which a submission conflicts with the target, and the tasks that have changed them.
+    """Report the files in which a submission conflicts with the target branch, and the tasks that have changed those
+    files.
 
-    The conflict's source is the oldest commit with such a change. An attempt that resolves the conflict contains that
-    commit from then on. An attempt that ignores the target gets the same source again, however far the target has
-    moved.
+    The report's source is the oldest commit of the target branch with such a change, so that a repeated conflict can be
+    recognized. An attempt that resolves the conflict contains that commit from then on. An attempt that ignores the
+    target branch gets the same source again, however far the branch has moved.
     """
     changes = await repository.history(target.tip, without=[commit], paths=files)
     others = list_tasks_merged_by(changes)
@@ -49,7 +55,7 @@ async def explain_file_conflict(
 
 
 class FailureExplainer:
-    """Explains failed checks for one merger."""
+    """Explains why a submission has failed the merge queue's check, for one merger."""
 
     def __init__(self, repository: MergeRepository, checks: CheckRecorder) -> None:
         self._repository, self._checks = repository, checks
@@ -70,7 +76,7 @@ class FailureExplainer:
         if not others:
             return SubmissionFailure(f"{summary}: {output}")
         if len(snapshot.waiting) - 1 > DIAGNOSIS_BACKLOG_MAX:
-            names = to_short_line(format_name_list(others[::-1], _TASKS_NAMED_MAX), _NAMES_CHARS)
+            names = to_short_line(format_name_list(others[::-1], _TASKS_NAMED_MAX), _TASK_NAMES_CHARS_MAX)
             return SubmissionFailure(
                 f"{summary}, perhaps only together with a task that was merged meanwhile ({names}): {output}"
             )
@@ -94,9 +100,10 @@ class FailureExplainer:
     async def _bisect_target(
         self, snapshot: QueueSnapshot, name: str, since: Sequence[HistoryCommit]
     ) -> HistoryCommit | None:
-        """Return the first of the target's newer commits together with which a submission fails the check.
+        """Bisect the target branch's commits in ``since``, and return the first commit in combination with which the
+        task's submission fails the check.
 
-        Return None if the submission also fails alone, or if the commit cannot be determined.
+        Return None if the submission also fails without those commits, or if the commit cannot be determined.
         """
         if not since[0].parents or not await self._check_on_commit(snapshot, name, since[0].parents[0]):
             return None

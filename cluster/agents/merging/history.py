@@ -8,9 +8,9 @@ from dataclasses import replace
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git, GitError
 from cluster.agents.policy.commits.model import CommitChange, CommitterKind, FileEdit, HistoryCommit
 
-_FORMAT = ("--no-commit-header", "--encoding=UTF-8", "--format=%H %T %P%n%ce%n%B%x00")
-_PATHS_MAX = 200
-"""This many paths fit on any command line."""
+_COMMIT_FORMAT_OPTIONS = ("--no-commit-header", "--encoding=UTF-8", "--format=%H %T %P%n%ce%n%B%x00")
+_PATHS_PER_COMMAND_MAX = 200
+"""Limits how many paths are passed to one git command, so that they fit on any command line."""
 
 
 async def read_history(
@@ -22,7 +22,7 @@ async def read_history(
     if most and not paths:
         options.append(f"--max-count={most}")
     revisions = f"{tip}\n" + "".join(f"^{each}\n" for each in without)
-    records = await git.read_entries("rev-list", *_FORMAT, *options, "--stdin", send=revisions)
+    records = await git.read_entries("rev-list", *_COMMIT_FORMAT_OPTIONS, *options, "--stdin", send=revisions)
     commits = _reclassify_false_merger_commits([_parse_commit(each.removeprefix("\n")) for each in records])
     if paths:
         changing = await _find_commits_changing(git, commits, paths)
@@ -34,7 +34,7 @@ async def read_commits(git: Git, names: Sequence[str]) -> list[HistoryCommit]:
     """Read these commits, and skip any that the repository lacks."""
     if not names:
         return []
-    arguments = ("rev-list", *_FORMAT, "--no-walk=unsorted", "--ignore-missing", "--stdin")
+    arguments = ("rev-list", *_COMMIT_FORMAT_OPTIONS, "--no-walk=unsorted", "--ignore-missing", "--stdin")
     records = await git.read_entries(*arguments, send="".join(f"{each}\n" for each in names))
     return [_parse_commit(each.removeprefix("\n")) for each in records]
 
@@ -77,9 +77,10 @@ def _parse_commit(record: str) -> HistoryCommit:
 
 
 def _reclassify_false_merger_commits(newest_first: Sequence[HistoryCommit]) -> list[HistoryCommit]:
-    """Mark commits as an agent's if they have the merger's name but reached the branch only through a submission.
+    """Return the commits with the committer changed from the merger to an agent, for each commit that has the merger's
+    name but reached the branch only through a submission.
 
-    An agent can commit under any name, so the name alone proves nothing.
+    An agent can commit under any name, so the name alone does not prove that a merger made the commit.
     """
     outside_submissions, commits = {each.id for each in newest_first[:1]}, []
     for each in newest_first:
@@ -103,6 +104,8 @@ async def _find_commits_changing(git: Git, commits: Sequence[HistoryCommit], pat
         "--ignore-submodules=none",
     )
     commit_ids = set[str]()
-    for start in range(0, len(paths), _PATHS_MAX):
-        commit_ids.update((await git(*arguments, "--", *paths[start : start + _PATHS_MAX], send=pairs)).split())
+    for start in range(0, len(paths), _PATHS_PER_COMMAND_MAX):
+        commit_ids.update(
+            (await git(*arguments, "--", *paths[start : start + _PATHS_PER_COMMAND_MAX], send=pairs)).split()
+        )
     return commit_ids

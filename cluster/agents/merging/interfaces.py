@@ -9,18 +9,20 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple, Protocol
 
-from cluster.agents.checks.result import CheckResult, OnStart
+from cluster.agents.checks.result import CheckResult, CheckStartCallback
 from cluster.agents.policy.commits.model import CommitChange, FileEdit, HistoryCommit, SigningSettings
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh.state import TaskRules
 
 REMOTE_POLL_SECONDS = 60.0
-"""How often an idle merger reads the branches of a remote."""
+"""Sets how often an idle merger reads the branches of a remote."""
 
 
 class TrialMerge(NamedTuple):
-    """The result of a trial merge. Its commit can be checked and merged further, but never goes onto the target.
+    """Holds the result of a trial merge.
+
+    Its commit can be checked and merged further, but never goes onto the target branch.
 
     ``resolved`` lists the changelogs and lock files whose conflicts were resolved automatically.
     """
@@ -31,7 +33,7 @@ class TrialMerge(NamedTuple):
 
 
 class MergeConflict(NamedTuple):
-    """The files whose conflicts keep two commits from being merged.
+    """Lists the files whose conflicts keep two commits from being merged.
 
     ``files`` is empty if the commits have no common history.
     """
@@ -45,16 +47,17 @@ class PullRequestCommits(Protocol):
     Every method may raise ``RepositoryError`` or ``OSError``.
     """
 
-    async def signing_settings(self) -> SigningSettings:
+    async def read_signing_settings(self) -> SigningSettings:
         """Read the user's git settings for signing commits."""
         ...
 
     async def choose_accepted_message(
         self, task: str, base: str, rules: TaskRules, messages: Sequence[str]
     ) -> str | None:
-        """Return the first of these commit messages that the git hooks of ``base`` accept, with the hooks' edits.
+        """Return the first of the commit ``messages`` that the git hooks of the commit ``base`` accept, including any
+        edits that the hooks make to it.
 
-        Return None if they accept none.
+        Return None if the hooks accept no message.
         """
         ...
 
@@ -71,52 +74,59 @@ class PullRequestCommits(Protocol):
         ...
 
     async def store_receipt(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
-        """Store and share a signed statement that the receipt of ``merge`` also covers these changes.
+        """Store and push a signed statement that the receipt in the merge commit ``merge`` also covers ``changes``.
 
-        ``merge`` must have a receipt from this merger.
+        The receipt in ``merge`` must have been written by this merger.
         """
         ...
 
     async def extend_receipt(
         self, task: str, submission: str, change: CommitChange, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
-        """Store and share a signed statement that a submission's receipt also covers one more change.
+        """Store and push a signed statement that the receipt for a task's ``submission`` also covers ``change``.
 
-        The receipt may have been stored by any merger.
+        The original receipt may have been stored by any merger.
         """
         ...
 
 
 class MergeRepository(Protocol):
-    """The git operations that a merger needs, on the user's repository and on the shared remote if there is one.
+    """Defines the git operations that a merger needs, on the user's repository and on the shared remote if there is
+    such a remote.
 
     Every method may raise ``RepositoryError`` or ``OSError``. No task is ever blamed for such an error.
     """
 
     @property
     def location(self) -> str:
-        """The location of the branches, for messages: a folder, or the name of the remote."""
+        """Return where the branches are, for messages: a folder, or the name of the remote."""
         ...
 
     @property
     def is_remote(self) -> bool:
-        """Whether the branches are on a remote, so that reading them takes a network call."""
+        """Return whether the branches are on a remote, so that reading them takes a network call."""
         ...
 
     @property
     def machine(self) -> str:
-        """A few hex digits that identify the machine and repository where checks run. They survive a restart."""
+        """Return a few hex digits that identify the machine and repository where checks run.
+
+        The digits stay the same after a restart.
+        """
         ...
 
     @property
     def pull_commits(self) -> PullRequestCommits:
-        """The writer of commits for pull requests. Only a project with pull requests needs it."""
+        """Return the object that writes the commits of pull requests. Only a project with pull requests needs it."""
         ...
 
     def reserve(self) -> AbstractAsyncContextManager[bool]:
-        """Lock out the other mergers of this machine. Yield False if one of them already holds the lock.
+        """Hold the lock that keeps this machine's other mergers out of the repository.
 
-        On entry, remove what earlier mergers have left behind. On exit, remove what this merger has left.
+        Yield True if the lock was acquired, and False if another merger holds it.
+
+        On entry, remove the workspaces that earlier mergers have left behind. On exit, remove those that this merger
+        has left.
         """
         ...
 
@@ -142,17 +152,19 @@ class MergeRepository(Protocol):
         ...
 
     async def pin_target(self, commit: str) -> None:
-        """Keep the target's recorded commit from being pruned, even if somebody moves the branch."""
+        """Keep ``commit``, the target branch's recorded commit, from being pruned by git, even if somebody moves
+        the branch.
+        """
         ...
 
     async def delete_merged_branches(self, tasks: Sequence[str], tip: str) -> None:
         """Delete the branches of these tasks that ``tip`` contains. Ignore errors."""
         ...
 
-    async def former_commits(self, branch: str) -> set[str]:
-        """Return the commits that a branch has lost through an amend, a rebase or a reset.
+    async def find_former_commits(self, branch: str) -> set[str]:
+        """Return the commits that ``branch`` has lost through an amend, a rebase or a reset.
 
-        The set is empty for the branch of a remote.
+        The set is empty if the branch is on a remote.
         """
         ...
 
@@ -163,10 +175,11 @@ class MergeRepository(Protocol):
     # --- commits ------------------------------------------------------------------------------------------------------
 
     async def fetch_if_missing(self, commit: str, branch: str = "") -> bool:
-        """Fetch a commit, or the ``branch`` that it is on, unless the repository has it. Return whether it now does.
+        """Fetch ``commit``, or the ``branch`` that contains it, unless the repository already has the commit.
 
-        Raises:
-            RemoteUnavailable: the commit is missing, and the remote did not respond.
+        Return whether the repository has the commit afterwards.
+
+        Raise ``RemoteUnavailable`` if the commit is missing and the remote does not respond.
         """
         ...
 
@@ -179,7 +192,9 @@ class MergeRepository(Protocol):
         ...
 
     async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
-        """Return the newest ancestors that ``commit`` shares with ``others``, except those that ``tips`` contain."""
+        """Return the merge bases of ``commit`` with the commits ``others``, except the merge bases that any of
+        ``tips`` contains.
+        """
         ...
 
     async def read_commits(self, names: Sequence[str]) -> list[HistoryCommit]:
@@ -245,10 +260,14 @@ class MergeRepository(Protocol):
         ...
 
     async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
-        """Store the receipts of these merges, so that they also verify copies of the changes, such as a squash."""
+        """Store the receipts of the merge commits ``merges`` separately, so that the receipts can also verify
+        copies of the changes, such as a squash.
+        """
         ...
 
-    async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:
+    async def check(
+        self, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback = None
+    ) -> CheckResult:
         """Run the setup command and the check once, in a new workspace with the files of ``commit``.
 
         ``on_start`` is called once the workspace exists, before any command runs.

@@ -1,8 +1,8 @@
-"""Resolves conflicts in lock files by running their package managers, so that no agent has to.
+"""Resolves merge conflicts in lock files by running their package managers, so that no agent has to resolve them.
 
-The package manager starts from one side's lock file, and adds what the merged manifests require. If that loses an
-upgrade of the other side, it starts again from the other side's file. It may run the project's code, so it gets its own
-workspace, from which only the lock files are taken afterwards.
+The package manager starts from one side's lock file, and adds what the merged manifests require. If the result loses an
+upgrade of the other side, the package manager starts again from the other side's file. A package manager may run the
+project's code, so it gets its own workspace, from which only the lock files are taken afterwards.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from cluster.agents.policy.text import get_secret_scanner
 from cluster.agents.workspace.lock_files import find_dependency_changes, update_lock_file
 from cluster.agents.workspace.workspace import GitWorkspace
 
-LOCK_MODE = "100644"
-_BYTES_MAX = 64 << 20
+LOCK_FILE_MODE = "100644"
+_LOCK_FILE_BYTES_MAX = 64 << 20
 
 
 def are_lock_files(paths: Collection[str]) -> bool:
@@ -36,7 +36,7 @@ class _LockFileSide(NamedTuple):
 
 
 class LockConflict(NamedTuple):
-    """A conflicted lock file, with its text in the merge base and its two ``sides``.
+    """Describes a conflicted lock file, with its text in the merge base and its two ``sides``.
 
     The package manager starts from the first side.
     """
@@ -49,18 +49,21 @@ class LockConflict(NamedTuple):
 async def prepare_lock_conflicts(
     git: Git, unmerged: UnmergedFiles, commit: str, *, only_ours: bool
 ) -> list[LockConflict] | None:
-    """During a merge of ``commit``, check out the version of each lock file that its package manager starts from.
+    """During a merge of ``commit``, check out the version of each conflicted lock file that its package manager should
+    start from, and return the conflicts.
 
-    A package manager can only repeat what a side has changed in its manifests. An upgrade in the lock file alone would
-    be lost, so the side with such an upgrade is the one to start from. Return the conflicts, or None if neither side
-    has changed the manifests, or if there is another kind of conflict.
+    A package manager can only reproduce what a side has changed in its manifests. An upgrade in the lock file alone
+    would be lost, so the package manager starts from the side with such an upgrade. Return None if neither side has
+    changed the manifests, or if there is another kind of conflict.
     """
     base = await git("merge-base", "HEAD", commit)
     ours = {} if only_ours else await _find_affected_lock_files(git, base, "HEAD")
     theirs = await _find_affected_lock_files(git, base, commit)
     locks, conflicts = ours | theirs, []
     for path, stages in unmerged.items():
-        if path not in locks or any(side not in stages or stages[side].mode != LOCK_MODE for side in (OURS, THEIRS)):
+        if path not in locks or any(
+            side not in stages or stages[side].mode != LOCK_FILE_MODE for side in (OURS, THEIRS)
+        ):
             return None
         blobs = await git.read_blobs(each.object for each in stages.values())
         texts = {name: blob.decode(errors="surrogateescape") for name, blob in zip(stages, blobs, strict=True)}
@@ -102,8 +105,8 @@ async def _run_package_manager(workspace: GitWorkspace, lock: LockFile, old: str
         await update_lock_file(workspace, lock)
     except SetupFailed:
         return None
-    data = workspace.read(lock.path, _BYTES_MAX)
-    if data is None or len(data) == _BYTES_MAX:
+    data = workspace.read(lock.path, _LOCK_FILE_BYTES_MAX)
+    if data is None or len(data) == _LOCK_FILE_BYTES_MAX:
         return None
     new = data.decode(errors="surrogateescape")
     added = "\n".join(sorted({*new.splitlines()} - {*old.splitlines()})).encode(errors="replace").decode()
@@ -118,5 +121,7 @@ async def _check_out_files(git: Git, files: Mapping[str, FileVersion]) -> None:
 
 
 async def _find_affected_lock_files(git: Git, base: str, side: str) -> dict[str, LockFile]:
-    """Return the lock files, by path, that belong to manifests in which one side has changed dependencies."""
+    """Return the lock files, by path, that belong to the manifests whose dependencies have changed between the
+    commits ``base`` and ``side``.
+    """
     return {lock.path: lock for lock in (await find_dependency_changes(git, base, side)).locks}

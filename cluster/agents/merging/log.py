@@ -17,7 +17,7 @@ from cluster.agents.policy.merging.problems import format_full_warning
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.agents.policy.text import sanitize_head, sanitize_tail, to_short_line
-from cluster.agents.steps import is_refused_by, propose_with_text
+from cluster.agents.steps import is_refused_by_guard, propose_with_text
 from swoosh import limits
 from swoosh.client import Accepted, Outcome, Refused
 from swoosh.client.tasks import BoardSnapshot, FinishedCheck, WorkLocation
@@ -41,7 +41,7 @@ RACE_GUARDS = (
     "target_unchanged",
     "following_unchanged",
 )
-"""The guards that refuse a step because another merger or a person has acted first."""
+"""Lists the guards that refuse a merger's step because another merger or a person has acted first."""
 
 
 class NotRecorded(Exception):
@@ -49,7 +49,9 @@ class NotRecorded(Exception):
 
 
 class RecordOutcome(Enum):
-    """The outcome of a step that needs statechart 6: recorded, overtaken by another step, or not supported."""
+    """Says whether a merger's step that needs statechart version 6 was recorded, was overtaken by a concurrent
+    step, or is not supported by the cluster.
+    """
 
     YES = auto()
     OVERTAKEN = auto()
@@ -58,9 +60,10 @@ class RecordOutcome(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ConflictReport:
-    """Describes why a submission conflicts with the target.
+    """Describes why a submission conflicts with the target branch.
 
-    ``source`` identifies the conflict for the statechart, and ``reason`` explains it to the next attempt.
+    ``source`` identifies the conflict for the statechart, and ``reason`` explains the conflict to the agent of the next
+    attempt.
     """
 
     source: ConflictSource
@@ -70,7 +73,7 @@ class ConflictReport:
 
 @dataclass(frozen=True, slots=True)
 class QueueSnapshot:
-    """The board and the merge queue as a merger has read them at one moment.
+    """Holds the board and the merge queue as a merger has read them at one moment.
 
     ``waiting`` contains the accepted tasks whose submission is available, longest waiting first. ``machine`` identifies
     the machine of that merger.
@@ -83,16 +86,16 @@ class QueueSnapshot:
 
     @property
     def rules(self) -> TaskRules:
-        """The project's rules."""
+        """Return the project's rules."""
         return self.board.rules
 
     @property
     def following(self) -> Following:
-        """What the log has recorded about the user's branch."""
+        """Return what the cluster's log has recorded about the user's branch, which the target branch follows."""
         return self.queue.following or Following()
 
     def check_results(self, target_tree: str) -> RecordedCheckResults:
-        """Return the recorded check results, assuming that the target has this tree."""
+        """Return the recorded check results, interpreted for a target branch whose tree is ``target_tree``."""
         checks = chain(self.queue.checks, *(task.checks or () for task in self.waiting.values()))
         return RecordedCheckResults(checks, self.rules.check_hash, self.machine, target_tree)
 
@@ -100,8 +103,9 @@ class QueueSnapshot:
 class MergerLog:
     """Reads the board and proposes steps for one merger.
 
-    If a method for a step returns, the step was accepted or is no longer needed, and the caller must read the board
-    again. Every method may raise ``Unavailable``, and those for steps may raise ``NotRecorded``.
+    If a method that proposes a step returns normally, the step was accepted or is no longer needed, and the caller must
+    read the board again. Every method may raise ``Unavailable``, and the methods that propose steps may also raise
+    ``NotRecorded``.
     """
 
     def __init__(self, board: MergerBoard, notes: MergerReporter, machine: str) -> None:
@@ -114,7 +118,9 @@ class MergerLog:
 
     @property
     def shares_checks(self) -> bool:
-        """Whether the log also contains the checks of other mergers."""
+        """Return whether the cluster's log records checks, so that this merger also sees the checks of other
+        mergers.
+        """
         return self._board.shares_checks
 
     async def read(self) -> QueueSnapshot:
@@ -128,7 +134,9 @@ class MergerLog:
         return self._latest
 
     async def is_snapshot_current(self, snapshot: QueueSnapshot, tasks: Sequence[str] = ()) -> bool:
-        """Return whether the project accepts steps, and its rules, recorded target and these tasks are unchanged."""
+        """Return whether ``snapshot`` is still valid to act on: the project accepts steps, and its rules, the
+        recorded commit of the target branch and the submissions of ``tasks`` are unchanged.
+        """
         if await self._board.hold():
             return False
         now = await self.read()
@@ -167,7 +175,11 @@ class MergerLog:
     async def record_target_move(
         self, snapshot: QueueSnapshot, branch: str, commit: str, foreign: Sequence[str] = ()
     ) -> bool:
-        """Record the target's commit. Return False if somebody else has recorded one since the snapshot."""
+        """Record that the target ``branch`` is at ``commit``.
+
+        Return whether the step was accepted, which is False if somebody else has recorded a commit for the branch since
+        ``snapshot``.
+        """
         latest = foreign[-limits.TARGET_COMMITS_KEPT :]
         previous, resets = snapshot.queue.commit, snapshot.queue.resets
         outcome = await self._board.target_moved(branch, commit, previous=previous, resets=resets, foreign=latest)
@@ -177,9 +189,9 @@ class MergerLog:
     # --- the user's branch --------------------------------------------------------------------------------------------
 
     async def record_base_commit(self, snapshot: QueueSnapshot, branch: str, commit: str) -> bool:
-        """Record the newest commit of the user's branch.
+        """Record ``commit`` as the newest commit of the user's ``branch``. Return whether the board may have changed.
 
-        Return False if the log already has it, or if the cluster's statechart is too old to store it.
+        The result is False if the log already has that commit, or if the cluster's statechart is too old to store it.
         """
         if (snapshot.following.branch, snapshot.following.commit) == (branch, commit):
             return False
@@ -191,9 +203,11 @@ class MergerLog:
     async def record_work_locations(
         self, snapshot: QueueSnapshot, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
     ) -> bool:
-        """Record the commits that contain tasks' work after the user has taken it, or a rebuild has copied it.
+        """Record which commits contain tasks' work after the user has ``taken`` it into their branch, or a rebuild has
+        ``carried`` it over. Return whether the board may have changed.
 
-        Return False if there is nothing to record, or if the cluster's statechart is too old to store it.
+        The result is False if there is nothing to record, or if the cluster's statechart is too old to store the
+        locations.
         """
         queue, following, size = snapshot.queue, snapshot.following, limits.LOCATIONS_MAX
         for start in range(0, max(len(taken), len(carried)), size):
@@ -215,7 +229,7 @@ class MergerLog:
         removed: Sequence[str],
         foreign: Sequence[str],
     ) -> RecordOutcome:
-        """Record that ``commit`` replaces the ``old`` target."""
+        """Record that the target branch was rebuilt, so that ``commit`` replaces the ``old`` state of the branch."""
         limit, replaced = limits.TARGET_COMMITS_KEPT, list(dict.fromkeys([snapshot.queue.commit, old.tip]))
         outcome = await self._board.target_rebuilt(
             snapshot.queue,
@@ -230,7 +244,7 @@ class MergerLog:
     # --- tasks --------------------------------------------------------------------------------------------------------
 
     async def record_merge(self, name: str, task: BoardTask, commit: str, check: int = 0) -> None:
-        """Record that a task is merged in ``commit``, after passing the check with this number."""
+        """Record that a task is merged in ``commit``. ``check`` is the number of the check that the task has passed."""
         _raise_unless_recorded(await self._board.merged(name, task.commit, commit, check=check))
 
     async def record_failure(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
@@ -238,7 +252,10 @@ class MergerLog:
         await self._reopen(name, task, reason, partial(self._board.reopen, failed=True, fails_with=fails_with))
 
     async def record_conflict(self, name: str, task: BoardTask, conflict: ConflictReport) -> None:
-        """Reopen a task because its submission conflicts. The statechart decides whether the attempt has failed."""
+        """Reopen a task because its submission has a merge conflict.
+
+        The statechart decides whether that counts as a failed attempt.
+        """
         named = [
             cleaned
             for path in conflict.files[: limits.CONFLICTS_KEPT]
@@ -257,8 +274,9 @@ class MergerLog:
     async def record_delays(self) -> None:
         """Record the merger's warnings, and the reason why each accepted task is waiting.
 
-        If mergers disagree about a reason, each records its own only once. A task whose submission is in a pull request
-        waits for people at the forge, which does not count as a delay.
+        If mergers disagree about a reason, each merger records its own reason only once, so that they do not keep
+        overwriting each other. A task whose submission is in a pull request waits for people at the forge, which does
+        not count as a delay.
         """
         if (latest := self._latest) is None:
             return
@@ -291,6 +309,6 @@ def _to_record_outcome(outcome: Outcome) -> RecordOutcome:
 
 
 def _raise_unless_recorded(outcome: Outcome) -> None:
-    if not isinstance(outcome, Accepted) and not is_refused_by(outcome, *RACE_GUARDS):
+    if not isinstance(outcome, Accepted) and not is_refused_by_guard(outcome, *RACE_GUARDS):
         reason = outcome if isinstance(outcome, Refused) else outcome.reason
         raise NotRecorded(f"nothing is merged now, because the cluster has not accepted a step: {reason}")

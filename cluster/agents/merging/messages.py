@@ -11,15 +11,15 @@ from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.submissions.approvals import get_real_review_verdicts
 from cluster.agents.policy.tasks.source_issue import ISSUE_URL_PATTERN, match_source_issue
 from cluster.agents.policy.text import format_name_list, to_one_line
-from cluster.agents.receipts.evidence import append_evidence
+from cluster.agents.receipts.evidence import append_evidence_trailer
 from cluster.agents.receipts.format import BatchCheck, ReceiptIdentity, append_receipt
 from cluster.agents.receipts.registry import IdentityCache
-from cluster.agents.receipts.text import format_command
+from cluster.agents.receipts.text import format_command_on_one_line
 from cluster.agents.receipts.writing import (
     build_batch_check,
+    build_certificate_chain,
     build_receipt,
     build_receipt_evidence,
-    certificate_chain,
     list_uncertified_names,
 )
 from swoosh.client import Board
@@ -27,7 +27,7 @@ from swoosh.state import AttemptRole, BoardTask, Check, MergeWarning, TaskRules
 
 
 class BatchItem(NamedTuple):
-    """A task in a batch that has passed its check, with the tree for its merge commit.
+    """Holds a task in a batch that has passed its check, with the tree for the task's merge commit.
 
     If the submission had to be rebased, ``rebased_commit`` is the copy that is merged in its place.
     """
@@ -39,12 +39,17 @@ class BatchItem(NamedTuple):
 
     @property
     def parent(self) -> str:
-        """The last parent of the merge commit."""
+        """Return the commit that becomes the last parent of the task's merge commit: the rebased copy if there is
+        one, or else the submission.
+        """
         return self.rebased_commit or self.task.commit
 
 
 class MergeMessageWriter:
-    """Writes the messages of one merger's merge commits. The key of the board's client signs their receipts."""
+    """Writes the messages of one merger's merge commits.
+
+    The receipts in those messages are signed with the key that the client ``board`` uses.
+    """
 
     def __init__(self, board: Board, warnings: MergerWarnings) -> None:
         self._board, self._warnings = board, warnings
@@ -53,13 +58,15 @@ class MergeMessageWriter:
         self._uncertified: set[str] = set()
 
     def principal_name(self, principal: str) -> str:
-        """Return the name that the registry had for a principal when the latest message was written."""
+        """Return the registered name of the key ``principal``, from the identities that were cached when the latest
+        merge message was written.
+        """
         return self._registry.name(principal)
 
     async def read_signer_chain(self) -> tuple[ReceiptIdentity, ...]:
         """Return the certificate chain of this merger's key. Raise ``Unavailable`` if no node responds."""
         await self._registry.refresh()
-        return certificate_chain(self._board.client.principal, self._registry)
+        return build_certificate_chain(self._board.client.principal, self._registry)
 
     async def write_message(
         self, batch: Sequence[BatchItem], index: int, parent: str, check: Check, rules: TaskRules, unsigned: int = 0
@@ -91,18 +98,21 @@ class MergeMessageWriter:
             reason = f"no admin has certified the keys of {format_name_list(new)}, so `swoosh audit` will not know them"
             advice = "For later merges, an admin fixes that with `swoosh identity certify`"
             self._warnings.warn_of_event(MergeWarning(MergerProblem.KEYS_UNCERTIFIED, reason, advice))
-        text = f"{self._format_summary(name, task, rules)}\nChecked: {_format_checked_trailer(checked, index + 1)}"
+        text = (
+            f"{self._format_subject_and_trailers(name, task, rules)}\nChecked: "
+            f"{_format_checked_trailer(checked, index + 1)}"
+        )
         if rebased_commit:
             text += f"\nSubmission: {task.commit}"
-        text = append_evidence(text, build_receipt_evidence(task))
+        text = append_evidence_trailer(text, build_receipt_evidence(task))
         parents = list(dict.fromkeys([parent, batch[index].parent]))
         return append_receipt(text, receipt, tree, parents, self.sign, submission=task.commit)
 
-    def _format_summary(self, name: str, task: BoardTask, rules: TaskRules) -> str:
+    def _format_subject_and_trailers(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """Return the subject and the trailers of a merge commit.
 
-        A forge acts on mentions and keywords in a commit. So they are disarmed in the title, unless the user has
-        written it and merges the work themselves.
+        A forge acts on mentions and closing keywords in a commit message. So those are neutralized in the task's title,
+        unless the user has written the title and the project uses no pull requests.
         """
         is_written_by_user = not (task.outside or task.added_by or task.part_of or rules.delivery)
         title, agent = (
@@ -142,4 +152,6 @@ def _format_checked_trailer(check: BatchCheck, position: int) -> str:
     """Return the value of the trailer ``Checked``."""
     if not check.command:
         return "no, the project has no check"
-    return format_command(check.command) + (f" (in a batch, {position} of {check.size})" if check.size > 1 else "")
+    return format_command_on_one_line(check.command) + (
+        f" (in a batch, {position} of {check.size})" if check.size > 1 else ""
+    )

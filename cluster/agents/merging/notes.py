@@ -9,28 +9,30 @@ from cluster.agents.policy.merging.problems import MergerProblem, format_full_wa
 from swoosh.state import MergeWarning
 
 BLOCKING_PROBLEMS = (MergerProblem.TARGET_CHECKED_OUT, MergerProblem.TARGET_DIVERGED, MergerProblem.REPOSITORY_ERROR)
-"""These problems matter even while no task is waiting, since they also keep the user's commits from the target."""
+"""Lists the problems that need a warning even while no task is waiting, since they also keep the user's commits
+from reaching the target branch.
+"""
 
 
 class MergerReporter:
-    """Collects and prints the reasons for delays that a merger finds in its current pass.
+    """Collects and prints the reasons why tasks are delayed, as a merger finds them in its current pass.
 
-    Unlike delays, its ``warnings`` last beyond a pass. ``notify`` only prints a message, so use it for events that the
-    log already has.
+    Delays are forgotten after each pass, whereas ``warnings`` last until they are cleared. ``notify`` only prints a
+    message, so use it for events that the log has already recorded.
     """
 
     def __init__(self, warnings: MergerWarnings, notify: Callable[[str], None], *, reports_events: bool = True) -> None:
         self.warnings, self.notify, self._reports_events = warnings, notify, reports_events
         self._delays: dict[str, MergeWarning] = {}
         self._printed: dict[str, MergeWarning] = {}
-        """``_delays`` and ``_wrap_raw_output`` are both keyed by ``MergeWarning.task``."""
+        """``_delays`` and ``_convert_raw_output_to_entries`` are both keyed by ``MergeWarning.task``."""
 
     def begin_pass(self) -> None:
         """Forget the delays of the last pass. Those that still apply will be found again."""
         self._delays = {}
 
     def add_delay(self, reason: MergeWarning, *, quietly: bool = False) -> None:
-        """Store and print why a task is waiting, or why all tasks are if ``reason`` names none.
+        """Store and print the ``reason`` why a task is waiting. If ``reason`` names no task, it applies to all tasks.
 
         Use ``quietly`` for a reason that has already been printed.
         """
@@ -45,11 +47,13 @@ class MergerReporter:
 
     @property
     def global_delay(self) -> MergeWarning | None:
-        """The reason why no task at all can be merged, if there is one."""
+        """Return the reason why no task at all can be merged, or None if there is no such reason."""
         return self._delays.get("")
 
     def warn_if_blocked(self) -> None:
-        """Raise a warning for each problem that has blocked this pass, and clear those of earlier passes."""
+        """Raise a warning for each of the ``BLOCKING_PROBLEMS`` that has occurred in the merger's current pass, and
+        clear the warnings for the other blocking problems.
+        """
         by_code = {each.code: each for each in self._delays.values()}
         for code in BLOCKING_PROBLEMS:
             if code in by_code:
@@ -58,10 +62,15 @@ class MergerReporter:
                 self.warnings.clear(code)
 
     def report_event(self, text: str) -> None:
-        """Print an event that the board also shows, unless the user already sees the board's changes."""
+        """Print an event that the board also shows, unless this merger was told not to report events because the
+        user already sees the board's changes.
+        """
         if self._reports_events:
             self.notify(text)
 
     def forget_printed_delays(self) -> None:
-        """Forget which delays were printed, so that one that comes back is printed again. Call this when idle."""
+        """Forget which past delays were printed, so that a delay which recurs is printed again.
+
+        Call this when the merger is idle.
+        """
         self._printed = dict(self._delays)

@@ -9,14 +9,14 @@ from dataclasses import replace
 
 from cluster.agents.git.branches import Branches, task_branch
 from cluster.agents.git.change_id import compute_fingerprints
-from cluster.agents.git.command import MERGER_NAME, Git, GitError, author_variables
+from cluster.agents.git.command import MERGER_NAME, Git, GitError, build_author_variables
 from cluster.agents.git.user_commits import SigningFailed, UserCommitWriter
 from cluster.agents.policy.commits.model import CommitChange, SigningSettings
 from cluster.agents.receipts.change_format import Sign, sign_change_receipt
 from cluster.agents.receipts.format import RawCommit, ReceiptIdentity, parse_receipt
-from cluster.agents.receipts.history import read_commits
+from cluster.agents.receipts.history import read_raw_commits
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.agents.receipts.verify import verify_merge
+from cluster.agents.receipts.verify import verify_merge_receipt
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate_hooks import HookRefused
 from cluster.agents.workspace.message_hooks import choose_accepted_messages
@@ -24,23 +24,25 @@ from cluster.runtime.clock import wait_until_deadline
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import TaskRules
 
-SIGNING_SECONDS = 60.0
-"""If a signing program takes longer, it is assumed to be waiting for a person."""
-_AUTHOR = {"GIT_AUTHOR_NAME": "%an", "GIT_AUTHOR_EMAIL": "%ae", "GIT_AUTHOR_DATE": "%aI"}
+SIGNING_TIMEOUT_SECONDS = 60.0
+"""Limits how long signing a commit may take. A signing program that takes longer is assumed to be waiting for a
+person.
+"""
+_AUTHOR_FORMATS_BY_VARIABLE = {"GIT_AUTHOR_NAME": "%an", "GIT_AUTHOR_EMAIL": "%ae", "GIT_AUTHOR_DATE": "%aI"}
 
 
 class GitPullRequestCommits:
-    """Implements ``PullRequestCommits`` with git. That protocol describes the methods."""
+    """Implements the protocol ``PullRequestCommits`` with git. The protocol describes the methods."""
 
     def __init__(self, workspaces: WorkspaceFactory) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
         self._branches = Branches(self._home.git_folder, self._home.remote)
         self._git, self._receipts = self._branches.git, ReceiptStore(self._home.git_folder)
 
-    async def signing_settings(self) -> SigningSettings:
+    async def read_signing_settings(self) -> SigningSettings:
         """Read the git settings ``swoosh.sign`` and ``commit.gpgSign``."""
         swoosh_sign, gpg_sign = [
-            (await self._git.run_test("config", "--type=bool", "--get", name))[1]
+            (await self._git.run_yes_no_command("config", "--type=bool", "--get", name))[1]
             for name in ("swoosh.sign", "commit.gpgSign")
         ]
         return SigningSettings(swoosh_sign == "true" if swoosh_sign else None, gpg_sign == "true")
@@ -62,9 +64,9 @@ class GitPullRequestCommits:
         """Write a commit as the user, without moving a branch. See ``PullRequestCommits.write``."""
         user, clock = await self._open_commit_writer(sign=sign), self._workspaces.clock
         if author_of:
-            layout = "--format=" + "".join(f"{each}%x00" for each in _AUTHOR.values())
+            layout = "--format=" + "".join(f"{each}%x00" for each in _AUTHOR_FORMATS_BY_VARIABLE.values())
             arguments = ("rev-list", "--no-walk", "--no-commit-header", "--encoding=UTF-8", layout, author_of)
-            author = dict(zip(_AUTHOR, await self._git.read_entries(*arguments), strict=True))
+            author = dict(zip(_AUTHOR_FORMATS_BY_VARIABLE, await self._git.read_entries(*arguments), strict=True))
             user = replace(
                 user, git=user.git.with_variables(**{name: value for name, value in author.items() if value})
             )
@@ -72,8 +74,8 @@ class GitPullRequestCommits:
             return await user.commit(tree, parent, message)
         writing = asyncio.ensure_future(user.commit(tree, parent, message))
         try:
-            if not await wait_until_deadline(clock, clock.monotonic() + SIGNING_SECONDS, writing):
-                raise SigningFailed(f"git's signing program has not answered for {SIGNING_SECONDS:g} s")
+            if not await wait_until_deadline(clock, clock.monotonic() + SIGNING_TIMEOUT_SECONDS, writing):
+                raise SigningFailed(f"git's signing program has not answered for {SIGNING_TIMEOUT_SECONDS:g} s")
             return writing.result()
         finally:
             await cancel_and_wait([writing])
@@ -88,7 +90,7 @@ class GitPullRequestCommits:
         except GitError as error:
             if sign:
                 raise SigningFailed(str(error)) from None
-        variables = author_variables(MERGER_NAME)
+        variables = build_author_variables(MERGER_NAME)
         identity = {name: value for name, value in variables.items() if not name.startswith("GIT_CONFIG")}
         return UserCommitWriter(Git(self._home.top, variables=variables), identity, signs=False)
 
@@ -98,7 +100,7 @@ class GitPullRequestCommits:
 
     async def store_receipt(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
         """Store and share a signed statement that the receipt of ``merge`` also covers these changes."""
-        (commit,) = (await read_commits(self._git, [merge])).values()
+        (commit,) = (await read_raw_commits(self._git, [merge])).values()
         await self._sign_and_store_receipt(commit, changes, parse_receipt(commit).receipt.identities, sign)
 
     async def extend_receipt(
@@ -108,7 +110,7 @@ class GitPullRequestCommits:
         with suppress(GitError):
             await self._receipts.fetch(self._home.remote)
         for stored in await self._receipts.read():
-            merge = verify_merge(stored.content.merge, {})[0] if stored.name.task == task else None
+            merge = verify_merge_receipt(stored.content.merge, {})[0] if stored.name.task == task else None
             if merge and merge.submission == submission:
                 await self._sign_and_store_receipt(stored.content.merge, [change], signer, sign)
                 return

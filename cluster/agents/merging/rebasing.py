@@ -11,12 +11,14 @@ from cluster.agents.policy.commits.model import CommitChange, HistoryCommit
 from cluster.agents.policy.merging.target import TargetBranchState, find_latest_attempt_base
 from swoosh.state import BoardTask
 
-_TRAILER = "Swoosh-Carried-From"
-_LAST_TRAILER = re.compile(r"\n\n(?:[\w-]+: .*\n?)+\Z")
+_CARRIED_FROM_TRAILER = "Swoosh-Carried-From"
+_TRAILER_BLOCK_PATTERN = re.compile(r"\n\n(?:[\w-]+: .*\n?)+\Z")
 
 
 class InseparableChange(NamedTuple):
-    """A submission contains a ``commit`` that the target has lost, and its own change cannot be separated from it."""
+    """Reports that a submission contains a ``commit`` which the target branch has lost, and that the submission's
+    own change cannot be separated from that commit.
+    """
 
     commit: str
 
@@ -24,10 +26,13 @@ class InseparableChange(NamedTuple):
 async def find_own_change(
     repository: MergeRepository, snapshot: QueueSnapshot, target: TargetBranchState, task: BoardTask
 ) -> CommitChange | InseparableChange | None:
-    """Return the change to apply instead of merging a submission that builds on commits which the target has lost.
+    """Return the submission's own change if the submission builds on commits that the target branch has lost.
 
-    Return None if a plain merge brings in only the submission's own work. An agent can name any base, but the base is
-    trusted only if it was once on the target, since the reviewer has seen no diff against any other commit.
+    That change must be applied instead of merging the submission.
+
+    Return None if a plain merge brings in only the submission's own work, and an ``InseparableChange`` if the own
+    change cannot be separated. An agent can name any base commit, but that base is trusted only if it was once on the
+    target branch, since the reviewer has seen no diff against any other commit.
     """
     following, base = snapshot.following, task.base or find_latest_attempt_base(task)
     tips, lost = [target.tip, *filter(None, [target.base_tip])], list[str]()
@@ -49,10 +54,12 @@ async def find_own_change(
 
 
 async def write_rebased_commit(repository: MergeRepository, original: HistoryCommit, tree: str, parent: str) -> str:
-    """Write a commit with the author and message of ``original``, and return it.
+    """Write a commit with the author and message of ``original``, and return its id.
 
-    A trailer names the original, which makes the commit differ from every earlier copy.
+    A trailer in the message names the original commit, which makes the new commit differ from every earlier copy.
     """
-    message = re.sub(rf"(?m)^{_TRAILER}: .*\n?", "", original.message).rstrip()
-    separator = "\n" if _LAST_TRAILER.search(message) else "\n\n"
-    return await repository.copy_commit(original.id, tree, parent, f"{message}{separator}{_TRAILER}: {original.id}\n")
+    message = re.sub(rf"(?m)^{_CARRIED_FROM_TRAILER}: .*\n?", "", original.message).rstrip()
+    separator = "\n" if _TRAILER_BLOCK_PATTERN.search(message) else "\n\n"
+    return await repository.copy_commit(
+        original.id, tree, parent, f"{message}{separator}{_CARRIED_FROM_TRAILER}: {original.id}\n"
+    )

@@ -15,8 +15,13 @@ from swoosh.client.tasks import FinishedCheck
 from swoosh.state import CheckOutcome, CheckPurpose
 
 RETEST_SECONDS = 600.0
-"""How soon a failed check that blocks the queue is run again, since its cause may be outside the repository."""
-_OUTCOMES = {CheckStatus.PASSED: CheckOutcome.PASSED, CheckStatus.SETUP_FAILED: CheckOutcome.SETUP_FAILED}
+"""Sets how soon a failed check that blocks the merge queue is run again, since the cause of the failure may be
+outside the repository.
+"""
+_OUTCOMES_BY_CHECK_STATUS = {
+    CheckStatus.PASSED: CheckOutcome.PASSED,
+    CheckStatus.SETUP_FAILED: CheckOutcome.SETUP_FAILED,
+}
 _TASKS_NAMED_MAX = 5
 
 
@@ -37,11 +42,12 @@ class CheckRecorder:
         *,
         retest: bool = False,
     ) -> CheckResult:
-        """Run and record the check on a commit into which these tasks were merged.
+        """Run the project's check on the trial merge ``merged``, which contains the submissions of ``tasks``, and
+        record the check in the log.
 
-        When the check starts, the current reasons for delays are recorded. Otherwise an outdated reason could suggest
-        during a long check that a person must act. A ``retest`` of files that are known to fail leaves the reasons as
-        they are. Nothing is recorded if no workspace can be created, since that is retried every few seconds.
+        When the check starts, the current reasons for delays are recorded, because during a long check an outdated
+        reason could suggest that a person must act. A ``retest`` of files that are known to fail leaves the reasons
+        unchanged. Nothing is recorded if no workspace can be created, since that is retried every few seconds.
         """
 
         async def announce() -> None:
@@ -56,7 +62,7 @@ class CheckRecorder:
         check = FinishedCheck(
             purpose=purpose,
             tree=merged.tree,
-            outcome=_OUTCOMES.get(result.status, CheckOutcome.FAILED),
+            outcome=_OUTCOMES_BY_CHECK_STATUS.get(result.status, CheckOutcome.FAILED),
             command=rules.check,
             setup=rules.setup or "",
             submissions={name: snapshot.waiting[name].commit for name in counted},

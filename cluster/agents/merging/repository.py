@@ -11,11 +11,11 @@ import platform
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 
-from cluster.agents.checks.result import CheckResult, OnStart
+from cluster.agents.checks.result import CheckResult, CheckStartCallback
 from cluster.agents.checks.running import run_check, store_sandbox_mode
 from cluster.agents.git.branches import RECORDED_TARGET_REF, Branches
 from cluster.agents.git.change_id import compute_change_id
-from cluster.agents.git.command import MERGER_NAME, GitError, author_variables
+from cluster.agents.git.command import MERGER_NAME, GitError, build_author_variables
 from cluster.agents.git.old_history import list_refs_containing, list_remote_branches_containing
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
@@ -46,22 +46,24 @@ class GitMergeRepository:
 
     @property
     def location(self) -> str:
-        """The remote that machines share, or else the user's checkout."""
+        """Return the name of the remote that machines share, or else the path of the user's checkout."""
         return self._home.remote or str(self._home.top)
 
     @property
     def is_remote(self) -> bool:
-        """Whether machines share their branches on a remote."""
+        """Return whether machines share their branches on a remote."""
         return bool(self._home.remote)
 
     @property
     def machine(self) -> str:
-        """A short hash of the host name and the git folder, which identifies where checks run."""
+        """Return a short hash of the host name and the git folder, which identifies where checks run."""
         return compute_hex_digest("folder", os.fsencode(f"{platform.node()}:{self._home.git_folder}"))[:8]
 
     @asynccontextmanager
     async def reserve(self) -> AsyncIterator[bool]:
-        """Lock out the other mergers of this machine, and clean up after earlier ones. Yield False if it is locked."""
+        """Hold the lock that keeps this machine's other mergers out of the repository, and clean up after earlier
+        mergers. Yield True if the lock was acquired, and False if another merger holds it.
+        """
         self._home.cache_folder.mkdir(parents=True, exist_ok=True)
         with (self._home.cache_folder / "merge.lock").open("a") as file:
             try:
@@ -71,7 +73,7 @@ class GitMergeRepository:
                 return
             for worktree in self._home.cache_folder.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
                 await self._git.succeeds("worktree", "remove", "--force", "--force", str(worktree))
-            await self._workspaces.remove_abandoned()
+            await self._workspaces.remove_abandoned_workspaces()
             store_sandbox_mode(self._home, self._workspaces.sandbox)
             async with self.trial_merges:
                 yield True
@@ -86,21 +88,23 @@ class GitMergeRepository:
 
     async def find_checkout(self, branch: str) -> str:
         """Return the folder in which a branch is checked out, or an empty string if there is none."""
-        return await self._branches.find_checkout(branch)
+        return await self._branches.find_checkout_folder(branch)
 
     async def move(self, branch: str, commit: str, old: str) -> bool:
         """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Return whether it moved."""
         return await self._branches.move(branch, commit, old)
 
     async def pin_target(self, commit: str) -> None:
-        """Keep the target's recorded commit from being pruned, even if somebody moves the branch."""
+        """Keep ``commit``, the target branch's recorded commit, from being pruned by git, even if somebody moves
+        the branch.
+        """
         await self._git("update-ref", "--create-reflog", "-m", "swoosh", RECORDED_TARGET_REF, commit)
 
     async def delete_merged_branches(self, tasks: Sequence[str], tip: str) -> None:
         """Delete the branches of these tasks that ``tip`` contains. Ignore errors."""
-        await self._branches.delete_merged(tasks, tip)
+        await self._branches.delete_merged_task_branches(tasks, tip)
 
-    async def former_commits(self, branch: str) -> set[str]:
+    async def find_former_commits(self, branch: str) -> set[str]:
         """Return the commits that a branch has lost. The result is cached until the branch's reflog changes."""
         if self.is_remote:
             return set()
@@ -122,7 +126,10 @@ class GitMergeRepository:
         ]
 
     async def fetch_if_missing(self, commit: str, branch: str = "") -> bool:
-        """Fetch a commit, or the ``branch`` that it is on, unless the repository has it. Return whether it now does."""
+        """Fetch ``commit``, or the ``branch`` that contains it, unless the repository already has the commit.
+
+        Return whether the repository has the commit afterwards.
+        """
         if branch and self.is_remote and not await self._branches.has_commit(commit):
             await self._branches.tip(branch)
         return await self._branches.fetch_if_missing(commit)
@@ -139,7 +146,9 @@ class GitMergeRepository:
         return set((await self._git("rev-list", "--ignore-missing", "--stdin", send=revisions)).split()) & set(commits)
 
     async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
-        """Return the newest ancestors that ``commit`` shares with ``others``, except those that ``tips`` contain."""
+        """Return the merge bases of ``commit`` with the commits ``others``, except the merge bases that any of
+        ``tips`` contains.
+        """
         return await self._branches.find_merge_bases_outside(commit, others, tips)
 
     async def read_commits(self, names: Sequence[str]) -> list[HistoryCommit]:
@@ -152,9 +161,9 @@ class GitMergeRepository:
 
     async def compute_change_id(self, change: CommitChange) -> str:
         """Return the id of a change, which stays the same if the change is applied to another base."""
-        return await compute_change_id(self._git, await self._commit_before(change), change.after)
+        return await compute_change_id(self._git, await self._get_or_create_before_commit(change), change.after)
 
-    async def _commit_before(self, change: CommitChange) -> str:
+    async def _get_or_create_before_commit(self, change: CommitChange) -> str:
         return change.before or await self.commit(await self._git("mktree"), [], "No files\n")
 
     async def tree(self, commit: str) -> str:
@@ -188,7 +197,7 @@ class GitMergeRepository:
     ) -> TrialMerge | MergeConflict:
         """Apply a change to ``onto``, like a cherry-pick, without moving a branch."""
         return await self.trial_merges.apply(
-            onto, await self._commit_before(change), change.after, rules, runs_tools=runs_tools
+            onto, await self._get_or_create_before_commit(change), change.after, rules, runs_tools=runs_tools
         )
 
     async def copy_commit(self, original: str, tree: str, parent: str, message: str) -> str:
@@ -201,7 +210,7 @@ class GitMergeRepository:
             "--format=%an%x00%ae%x00%aI%x00",
         )
         name, email, date = await self._git.read_entries(*arguments, original)
-        variables = author_variables(MERGER_NAME, **{"i18n.commitEncoding": "UTF-8"}) | {"GIT_AUTHOR_DATE": date}
+        variables = build_author_variables(MERGER_NAME, **{"i18n.commitEncoding": "UTF-8"}) | {"GIT_AUTHOR_DATE": date}
         for role in ("AUTHOR", "COMMITTER"):
             variables |= {f"GIT_{role}_NAME": name or "unknown", f"GIT_{role}_EMAIL": email}
         return await self._git("commit-tree", "--no-gpg-sign", "-p", parent, tree, send=message, **variables)
@@ -209,17 +218,19 @@ class GitMergeRepository:
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
         """Write a commit in the merger's name with exactly this message, without moving a branch."""
         arguments = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
-        variables = author_variables(MERGER_NAME, **{"i18n.commitEncoding": "UTF-8"})
+        variables = build_author_variables(MERGER_NAME, **{"i18n.commitEncoding": "UTF-8"})
         return await self._git("commit-tree", "--no-gpg-sign", *arguments, tree, send=message, **variables)
 
     async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
         """Store the receipts of these merges, and push them to the shared remote if there is one."""
         store = ReceiptStore(self._home.git_folder)
-        await store.add_merges(merges, sign)
+        await store.add_receipts_for_merges(merges, sign)
         if self.is_remote:
             with suppress(GitError):  # a remote may accept only branches; the next push includes these receipts
                 await store.push(self._home.remote)
 
-    async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:
+    async def check(
+        self, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback = None
+    ) -> CheckResult:
         """Run the setup command and the check in a new workspace with the files of ``commit``."""
         return await run_check(self._workspaces, commit, rules, seconds, on_start)

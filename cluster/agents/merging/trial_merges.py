@@ -15,7 +15,7 @@ from itertools import islice, takewhile
 from pathlib import Path
 from typing import Self
 
-from cluster.agents.git.command import MERGER_NAME, Git, GitError, author_variables, temporary_folder
+from cluster.agents.git.command import MERGER_NAME, Git, GitError, build_author_variables, temporary_folder
 from cluster.agents.git.merge import (
     PLAIN_MERGE_OPTIONS,
     ChangelogResolution,
@@ -23,12 +23,12 @@ from cluster.agents.git.merge import (
     find_paths_with_attributes,
     merge_changelogs,
     merge_into_checkout,
-    parse_unmerged,
+    parse_unmerged_files,
     stage_files,
 )
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.merging.lock_conflicts import (
-    LOCK_MODE,
+    LOCK_FILE_MODE,
     are_lock_files,
     prepare_lock_conflicts,
     regenerate_lock_files,
@@ -39,17 +39,20 @@ from cluster.agents.workspace.snapshot import GITLINK_MODE
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 
-_MESSAGE = "Trial merge"
-_UNRELATED_HISTORIES = "refusing to merge unrelated histories"
-_SETTINGS = {
+_TRIAL_COMMIT_MESSAGE = "Trial merge"
+_UNRELATED_HISTORIES_ERROR = "refusing to merge unrelated histories"
+_TRIAL_MERGE_GIT_SETTINGS = {
     "core.attributesFile": os.devnull,  # the user's attributes for all repositories
     "core.hooksPath": os.devnull,
     "core.sparseCheckout": "false",
     "core.splitIndex": "false",
     "index.sparse": "false",
 }
-_PROGRAM_SETTINGS = re.compile(r"merge\..*\.driver|filter\.(?!lfs\.).*")
-"""Matches the git settings that name a program, which may be a script that an agent has written."""
+_PROGRAM_SETTING_PATTERN = re.compile(r"merge\..*\.driver|filter\.(?!lfs\.).*")
+"""Matches the git settings that name a merge driver or a filter program.
+
+Such a program may be a script that an agent has written.
+"""
 
 
 class TrialMerger:
@@ -58,7 +61,7 @@ class TrialMerger:
     def __init__(self, workspaces: WorkspaceFactory) -> None:
         self._workspaces, self._git_folder = workspaces, workspaces.home.git_folder
         self._variables = {
-            **author_variables(MERGER_NAME, **_SETTINGS),
+            **build_author_variables(MERGER_NAME, **_TRIAL_MERGE_GIT_SETTINGS),
             "GIT_ATTR_NOSYSTEM": "1",
             "GIT_NO_REPLACE_OBJECTS": "1",
         }
@@ -123,7 +126,7 @@ class TrialMerger:
                 merged = await self._merge_without_checkout(empty, onto, commit, how)
             return await self._merge_in_workspace(onto, commit, rules, how) if merged is None else merged
         except GitError as error:
-            if _UNRELATED_HISTORIES in str(error).rpartition("\n")[2]:
+            if _UNRELATED_HISTORIES_ERROR in str(error).rpartition("\n")[2]:
                 return MergeConflict(())
             raise
 
@@ -142,13 +145,13 @@ class TrialMerger:
         git = Git(empty).with_variables(**self._variables, **locations)
         try:
             arguments = ("merge-tree", "--write-tree", "--messages", "-z", onto, commit)
-            is_clean, output = await git.run_test(*PLAIN_MERGE_OPTIONS, *arguments)
+            is_clean, output = await git.run_yes_no_command(*PLAIN_MERGE_OPTIONS, *arguments)
         except GitError as error:
-            if _UNRELATED_HISTORIES in str(error):
+            if _UNRELATED_HISTORIES_ERROR in str(error):
                 raise
             return None
         fields = iter(output.split("\0"))
-        tree, unmerged = next(fields), parse_unmerged(takewhile(bool, fields))
+        tree, unmerged = next(fields), parse_unmerged_files(takewhile(bool, fields))
         if not tree or any(each.mode == GITLINK_MODE for stages in unmerged.values() for each in stages.values()):
             return None
         messages = _parse_merge_messages(fields)
@@ -184,11 +187,11 @@ class TrialMerger:
         is_reusable = False
         try:
             if self._workspace is None:
-                self._workspace = await self._workspaces.open_clean("merge", onto, rules, setup=False)
+                self._workspace = await self._workspaces.create_clean_workspace("merge", onto, rules, setup=False)
             else:
                 await self._workspace.checkout(onto)
             merged = await self._merge_files(self._workspace, onto, commit, how)
-            is_reusable = not any(_PROGRAM_SETTINGS.fullmatch(each.key) for each in self._workspace.settings)
+            is_reusable = not any(_PROGRAM_SETTING_PATTERN.fullmatch(each.key) for each in self._workspace.settings)
             return merged
         finally:
             if not is_reusable:
@@ -200,9 +203,9 @@ class TrialMerger:
         git = workspace.sandboxed_git().with_variables(**self._variables)
         if unmerged := await merge_into_checkout(git, commit, "--no-ff", changelogs=how):
             return _make_conflict(unmerged, "HEAD", commit)
-        return await self._export_index(workspace, git, onto, commit)
+        return await self._commit_and_export_index(workspace, git, onto, commit)
 
-    async def _export_index(self, workspace: GitWorkspace, git: Git, onto: str, commit: str) -> TrialMerge:
+    async def _commit_and_export_index(self, workspace: GitWorkspace, git: Git, onto: str, commit: str) -> TrialMerge:
         merged = await _write_trial_commit(git, await git("write-tree"), onto, commit)
         ref = f"refs/swoosh/merging/{workspace.folder.name}"
         await workspace.export_commit(merged.commit, ref)
@@ -229,7 +232,7 @@ class TrialMerger:
     async def _regenerate_lock_files(
         self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
     ) -> str | None:
-        workspace = await self._workspaces.open_clean("lock", onto, rules, setup=False)
+        workspace = await self._workspaces.create_clean_workspace("lock", onto, rules, setup=False)
         try:
             git = workspace.sandboxed_git().with_variables(**self._variables)
             unmerged = await merge_into_checkout(git, commit, "--no-ff", changelogs=how)
@@ -239,7 +242,7 @@ class TrialMerger:
                 )
             ) is None:
                 return None
-            merged = await self._export_index(workspace, git, onto, commit)
+            merged = await self._commit_and_export_index(workspace, git, onto, commit)
             if (files := await regenerate_lock_files(workspace, git, locks)) is None:
                 return None
         finally:
@@ -249,7 +252,7 @@ class TrialMerger:
             await git("read-tree", merged.tree)
             for path, text in files.items():
                 await stage_files(
-                    git, {path: FileVersion(LOCK_MODE, await git("hash-object", "-w", "--stdin", send=text))}
+                    git, {path: FileVersion(LOCK_FILE_MODE, await git("hash-object", "-w", "--stdin", send=text))}
                 )
             return await git("write-tree")
 
@@ -261,7 +264,7 @@ class TrialMerger:
 
 async def _write_trial_commit(git: Git, tree: str, *parents: str) -> TrialMerge:
     arguments = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
-    return TrialMerge(await git("commit-tree", "--no-gpg-sign", "-m", _MESSAGE, *arguments, tree), tree)
+    return TrialMerge(await git("commit-tree", "--no-gpg-sign", "-m", _TRIAL_COMMIT_MESSAGE, *arguments, tree), tree)
 
 
 def _parse_merge_messages(fields: Iterable[str]) -> list[tuple[str, list[str]]]:
@@ -274,9 +277,9 @@ def _parse_merge_messages(fields: Iterable[str]) -> list[tuple[str, list[str]]]:
 
 
 def _make_conflict(paths: Iterable[str], *sides: str) -> MergeConflict:
-    """Return the conflict in these paths, without the suffixes that git may have added.
+    """Build a ``MergeConflict`` for ``paths``, without the suffixes that git may have added to them.
 
-    Git names a file ``FILE~SIDE`` if the other side has a folder or a link at its path.
+    Git names a conflicted file ``FILE~SIDE`` if the other side has a folder or a link at that path.
     """
     suffix = re.compile(rf"~(?:{'|'.join(map(re.escape, sides))})$")
     return MergeConflict(tuple(sorted({suffix.sub("", path) for path in paths})))

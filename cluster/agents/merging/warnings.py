@@ -1,8 +1,8 @@
 """Prints a merger's warnings, and records them in the log so that the page and the commands show them.
 
-A merger records each occurrence once. It clears a warning whenever it finds that the cause is gone, whichever merger
-has recorded it. So a warning does not outlive its cause when its merger dies, and two mergers that disagree do not keep
-raising and clearing it.
+A merger records each occurrence of a warning once. It clears a warning whenever it finds that the cause is gone,
+whichever merger has recorded the warning. So a warning does not outlive its cause when its merger dies, and two mergers
+that disagree do not keep raising and clearing the same warning.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class MergerWarnings:
         self._is_recording = False
 
     def warn(self, warning: MergeWarning, *, about: Hashable = None, quietly: bool = False) -> None:
-        """Raise a warning, unless one with the same code, task, commit and ``about`` is active.
+        """Raise ``warning``, unless a warning with the same code, task, commit and ``about`` value is already active.
 
-        Text is not compared.
+        The texts of the warnings are not compared.
         """
         if self._active.get(warning.key) != (warning.commit, about):
             self._active[warning.key] = warning.commit, about
@@ -47,7 +47,9 @@ class MergerWarnings:
                 self._notify(format_full_warning(warning))
 
     def warn_of_event(self, warning: MergeWarning) -> None:
-        """Raise a warning about something that has just happened, even if the same has happened before."""
+        """Raise a warning about an event that has just happened, even if an identical warning is still active from
+        an earlier event.
+        """
         self._active.pop(warning.key, None)
         self.warn(warning)
 
@@ -63,11 +65,13 @@ class MergerWarnings:
 
     @property
     def are_recorded(self) -> bool:
-        """Whether all raised and cleared warnings have been recorded in the log."""
+        """Return whether all raised and cleared warnings have been recorded in the log."""
         return not (self._to_raise or self._to_clear)
 
     async def record(self, queue: MergeQueue) -> None:
-        """Record the raised and cleared warnings in the log, which was last read as ``queue``.
+        """Record the raised and cleared warnings in the cluster's log.
+
+        ``queue`` is the merge queue as it was last read, with the warnings that the log already has.
 
         A step that the cluster does not accept is left for the next call.
         """

@@ -1,8 +1,8 @@
 """Passes one message to the apprise library. Run it as ``python -m cluster.agents.notifications.apprise_process``.
 
-It is a separate process because apprise blocks, for minutes if a server hangs, and a process can be killed. It reads
-JSON from standard input, since a URL holds secrets and every user can read a command line. On failure, it prints the
-reason as one line on standard output.
+It runs as a separate process, which can be killed, because apprise blocks for minutes if a server hangs. It reads JSON
+from standard input, since a notification URL holds secrets and every user can read a command line. On failure, it
+prints the reason as one line on standard output.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Polls the board, and sends each destination the events that it has not received yet.
+"""Polls the board, and sends each notification URL the events that it has not received yet.
 
-There is no queue. A failed message is rebuilt from the board, so it never reports something that has been resolved by
-then. Each destination is served independently, and none can delay another or the agents.
+There is no queue. A message that failed to send is rebuilt from the current board, so it never reports something that
+has since been resolved. Each URL is served independently, so a slow URL delays neither the other URLs nor the agents.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from cluster.runtime.together import cancel_and_wait
 from swoosh.client import ClientError
 
 BOARD_POLL_SECONDS = 2.0
-"""The board is polled at this interval. Events within one interval share a message."""
+"""Sets how often the notifier polls the board. Events within one interval share a message."""
 RETRY_SECONDS, RETRY_SECONDS_MAX = 2.0, 300.0
 END_SECONDS, STOP_SECONDS = 30.0, 3.0
 """How long to wait for messages when the run has ended by itself, and when the user has stopped it."""
@@ -44,7 +44,8 @@ SendFunction = Callable[[str, NotificationMessage, Clock], Awaitable[None]]
 class _Destination:
     """Tracks the notifications to one URL.
 
-    ``name`` identifies it in messages, and ``delivery`` is the send in progress.
+    ``name`` identifies the URL in messages without revealing it, and ``delivery`` is the task that is currently sending
+    to the URL.
     """
 
     url: str = field(repr=False)
@@ -104,7 +105,10 @@ class Notifier:
     async def send_final_message(
         self, ending: Callable[[Sequence[NotificationEvent]], Sequence[NotificationEvent]]
     ) -> None:
-        """Send the last message. ``ending`` derives its events from the board's events."""
+        """Send the last notification of the run.
+
+        ``ending`` is a function that derives that notification's events from the board's current events.
+        """
         events = ending(await self._read_events()) if self._destinations else ()
         await self._wait_for_deliveries(
             [asyncio.ensure_future(self._deliver_with_retries(to, events)) for to in self._destinations], END_SECONDS

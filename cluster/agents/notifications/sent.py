@@ -16,16 +16,17 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.hashing import compute_hex_digest
 
 PAST_EVENTS_KEPT = 1_000
-"""This many past events are remembered besides the current ones, because an event can vanish and return.
+"""Sets how many sent events that are no longer on the board are remembered, so that an event which vanishes and returns
+is not sent again.
 
 For example, a submission needs a person only while no reviewer runs.
 """
 
 
 class SentEvents:
-    """Stores the keys of the events that were sent to one URL.
+    """Stores the keys of the events that were sent to one notification URL.
 
-    The file name is a hash that is too short to reveal the URL.
+    The file is named by a hash of the URL, which is too short to reveal the URL's secrets.
     """
 
     def __init__(self, folder: Path, url: str) -> None:

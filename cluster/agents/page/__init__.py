@@ -1,1 +1,4 @@
-"""Serves the page for `swoosh up`. It adds to a node's page whatever needs the repository or the user's key."""
+"""Serves SWOOSH's web page for `swoosh up`.
+
+It offers the same page as a node, plus the features that need the repository or the user's key.
+"""

@@ -1,9 +1,10 @@
-"""Decides who may use the page server. Each check keeps out somebody whom the others would let in.
+"""Decides who may use the page server. Each of its three checks keeps out somebody whom the other checks would let in.
 
-- The token keeps out web pages and sandboxed agents. Only the page's own files are served without it.
-- The owner of the connection keeps out other users of the machine. One of them could listen on the port while
+- The token keeps out web pages and sandboxed agents. Only the page's own static files are served without the token.
+- The check of the connection's owner keeps out other users of the machine. Such a user could listen on the port while
   `swoosh up` is down, and would then get the token from an open tab.
-- ``Host`` and ``Origin`` keep out a web page whose name was made to point here, and one on another local port.
+- The checks of ``Host`` and ``Origin`` keep out a web page whose host name was made to point to this machine, and a web
+  page on another local port.
 """
 
 from __future__ import annotations
@@ -27,7 +28,10 @@ _LOCAL_HOST_PATTERN = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?",
 
 
 def create_access_middleware(token: Callable[[], str]) -> Middleware:
-    """Return the middleware that refuses all requests but the user's. ``token`` returns the token that is valid now."""
+    """Return the middleware that refuses every request which does not come from the user who started the page server.
+
+    ``token`` returns the page's currently valid token.
+    """
     admitted: WeakSet[asyncio.Task[None]] = WeakSet()  # aiohttp has one task for each connection
 
     @web.middleware

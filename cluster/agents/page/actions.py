@@ -29,10 +29,13 @@ from swoosh.outcome import Code
 routes = web.RouteTableDef()
 
 BOARD_APP_KEY = web.AppKey("board", Board)
-"""Looks up the board on which actions are performed. Its client signs with the user's key."""
+"""Is the application key of the board on which the page's actions are performed.
+
+That board's client signs with the user's key.
+"""
 JUDGE_COUNCIL_ACTION = "judge-council"
 ACTIONS_BY_NAME: dict[str, type[BoardAction]] = {
-    "add": tasks.AddTask,
+    "add": tasks.AddTaskAction,
     "add-goal": goals.AddGoal,
     "edit": tasks.ModifyTask,
     "allow-push": verdicts.AllowPush,

@@ -17,7 +17,10 @@ from swoosh.hashing import compute_hex_digest
 
 PAGE_HOST = "127.0.0.1"
 PAGE_PORT_RANGE = range(17_000, 19_000)
-"""This range avoids the ports of nodes and workspaces, and those that the system gives to outgoing connections."""
+"""Is the range of ports for the page server.
+
+It avoids the ports of nodes and workspaces, and the ports that the system gives to outgoing connections.
+"""
 TOKEN_BYTES = 24
 
 
@@ -55,9 +58,9 @@ def store_port(home: Home, port: int) -> None:
 
 
 def list_candidate_ports(home: Home) -> list[int]:
-    """Return all ports of ``PAGE_PORT_RANGE``.
+    """Return all ports of ``PAGE_PORT_RANGE``, in the order in which to try them.
 
-    The first depends on the repository, so that two repositories rarely want the same one.
+    The first port depends on the repository's path, so that two repositories rarely want the same port.
     """
     first = int(compute_hex_digest("folder", bytes(home.folder))[:8], 16) % len(PAGE_PORT_RANGE)
     return [*PAGE_PORT_RANGE[first:], *PAGE_PORT_RANGE[:first]]

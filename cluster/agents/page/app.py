@@ -64,7 +64,9 @@ def create_page_app(page: PageContext) -> web.Application:
 
 
 def create_guarded_app(token: Callable[[], str], connect: Callable[[], node_reads.NodeProxy]) -> web.Application:
-    """Return an application without routes that lets only the user in, and turns errors into responses."""
+    """Create a web application without routes, whose middlewares admit only the user who started the server, and
+    turn exceptions into error responses.
+    """
 
     async def connected(app: web.Application) -> AsyncIterator[None]:
         nodes = app[node_reads.NODE_PROXY_APP_KEY] = connect()

@@ -10,7 +10,7 @@ from typing import BinaryIO
 import msgspec
 from aiohttp import web
 
-from cluster.agents.checks.output import output_file
+from cluster.agents.checks.output import get_check_output_path
 from cluster.agents.page.context import PAGE_APP_KEY
 from cluster.agents.page.responses import PageError, json_response, require_query_parameter
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
@@ -25,7 +25,8 @@ _OUTPUT_HASH_PATTERN = re.compile(r"sha256-[0-9a-f]{64}")
 class CheckOutput(msgspec.Struct, frozen=True):
     """Holds a check's output without secrets and colours.
 
-    If ``left_out`` bytes are omitted, a line in the text marks the place.
+    ``left_out`` is the number of bytes that were omitted from the middle of the output. A line in ``text`` marks the
+    gap.
     """
 
     text: str
@@ -39,7 +40,7 @@ async def get_check_output(request: web.Request) -> web.Response:
     page, output = request.app[PAGE_APP_KEY], require_query_parameter(request, "output")
     if not _OUTPUT_HASH_PATTERN.fullmatch(output):
         raise PageError(HTTPStatus.BAD_REQUEST, "The parameter output must be a hash, sha256-….")
-    path = output_file(page.home, output)
+    path = get_check_output_path(page.home, output)
     try:
         with path.open("rb") as file:
             start, left_out, end = _read_head_and_tail(file)

@@ -19,7 +19,7 @@ from swoosh.client import Board
 from swoosh.client.tasks import FullBoardSnapshot
 
 NAME_CACHE_SECONDS = 2.0
-"""The registered names of keys are cached for this long."""
+"""Sets how long the page server caches the registered names of keys."""
 
 
 @dataclass(slots=True)
@@ -70,7 +70,9 @@ class PageContext:
         return self._names
 
     async def build_view_source(self, other: Board | None = None) -> BoardViewSource:
-        """Collect the data from which views are built, for this board or that of an ``other`` project."""
+        """Collect the data from which the page's views are built, for this repository's board, or for the board
+        ``other`` of another project.
+        """
         board, names = other or self.board, await self.read_key_names()
         snapshot = await board.snapshot()
         if other:

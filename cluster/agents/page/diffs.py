@@ -27,7 +27,7 @@ from cluster.agents.changes.edits import load_file_diffs
 from cluster.agents.changes.files import PAGE_FILE_BYTES_MAX, ChangedFile, FoldReason, read_changed_files
 from cluster.agents.changes.isolated import open_isolated_repository
 from cluster.agents.changes.listing import ChangedFileJson, build_file_json
-from cluster.agents.changes.rendering import RenderJob, render_diff_json
+from cluster.agents.changes.rendering import DiffRenderJob, render_diff_json
 from cluster.agents.page.context import PAGE_APP_KEY
 from cluster.agents.page.responses import PageError, format_as_sentence, json_response, require_query_parameter
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
@@ -37,9 +37,11 @@ from swoosh.text import replace_unprintable
 
 routes = web.RouteTableDef()
 _FILE_LINES_MAX = 500_000
-"""A file with more lines would take all the memory of a browser tab."""
+"""Limits the number of lines of a file whose diff is sent to the page, because a longer file would take all the
+memory of a browser tab.
+"""
 _CACHED_LISTINGS_MAX = 8
-"""This many file lists are cached for the later requests for their lines."""
+"""Limits how many lists of changed files are cached for the page's later requests for the lines of those files."""
 
 
 class EarlierReview(msgspec.Struct, frozen=True):
@@ -51,9 +53,9 @@ class EarlierReview(msgspec.Struct, frozen=True):
 
 
 class EarlierComment(msgspec.Struct, frozen=True):
-    """Holds a comment of a past verdict, with its position in the current diff.
+    """Holds a line comment of a past verdict, with its position in the current diff.
 
-    It ``is_outdated`` if the work no longer has the line that it is about.
+    ``is_outdated`` means that the current work no longer has the line that the comment is about.
     """
 
     file: int | None
@@ -75,9 +77,10 @@ class CommentLimits(msgspec.Struct, frozen=True):
 
 
 class DiffResponse(msgspec.Struct, frozen=True):
-    """Lists the changed files for the page. ``Comparison`` explains the first fields.
+    """Lists the changed files of a diff for the page. ``WorkComparison`` explains the first fields.
 
-    ``version`` goes into the requests for lines. ``reviews`` can be chosen as ``since``; the first is the usual choice.
+    The page sends ``version`` with its requests for the files' lines. ``reviews`` lists the earlier reviews whose
+    commit can be chosen as ``since``, with the usual choice first.
     """
 
     work: ShownWorkKind
@@ -101,8 +104,9 @@ class _DiffListing(NamedTuple):
 
 
 LISTING_CACHE_APP_KEY = web.AppKey("diff listings", dict[str, _DiffListing])
-"""Looks up the cache of recent file lists by version, oldest first. Building a list may need a request to the
-remote.
+"""Is the application key of the cache of recent lists of changed files, by version and oldest first.
+
+The lists are cached because building a list may need a request to the remote.
 """
 
 
@@ -140,7 +144,9 @@ async def get_diff(request: web.Request) -> web.Response:
 
 @routes.get("/local/diff/lines")
 async def get_diff_lines(request: web.Request) -> web.Response:
-    """Respond with the diff rows of the requested files of a list."""
+    """Respond with the diff rows of the files that the query parameter ``files`` selects from the list of changed
+    files that ``version`` identifies.
+    """
     version = require_query_parameter(request, "version")
     listing = request.app[LISTING_CACHE_APP_KEY].get(version)
     if listing is None:
@@ -158,7 +164,7 @@ async def get_diff_lines(request: web.Request) -> web.Response:
             HTTPStatus.BAD_REQUEST, f"Ask for files that have lines, and for {PAGE_FILE_BYTES_MAX:,} bytes at most."
         )
     with open_isolated_repository(request.app[PAGE_APP_KEY].home, listing.comparison.commit) as git:
-        job = RenderJob(await load_file_diffs(git, files), colours=request.query.get("colours") == "1")
+        job = DiffRenderJob(await load_file_diffs(git, files), colours=request.query.get("colours") == "1")
     if any(max(each.old.count(b"\n"), each.new.count(b"\n")) > _FILE_LINES_MAX for each in job.files):
         raise PageError(HTTPStatus.UNPROCESSABLE_ENTITY, FoldReason.TOO_LARGE)
     return web.Response(body=await render_diff_json(job), content_type="application/json")

@@ -1,6 +1,7 @@
-"""Passes the page's reads on to a node, so that the same page works here and there.
+"""Forwards the page's read requests to a node, so that the same page works when `swoosh up` serves it and when a node
+serves it.
 
-Only the listed routes are passed on, and only with GET. The node gets the cluster's read token, never the page's.
+Only the listed routes are forwarded, and only with GET. The node gets the cluster's read token, never the page's token.
 """
 
 from __future__ import annotations
@@ -31,16 +32,22 @@ FORWARDED_ROUTES = (
     "windows",
 )
 NODE_IDLE_TIMEOUT_SECONDS = 35.0
-"""Limits how long a node may send nothing. Its streams have a heartbeat, and a read of a past state can be slow."""
+"""Limits how long the page server waits while a node sends nothing.
+
+A node's streams have a heartbeat, but a read of a past state can be slow.
+"""
 AGENTS_CHANGED_EVENT = b"event: agents\ndata: {}\n\n"
 AGENTS_EVENT_INTERVAL_SECONDS = 0.2
-"""Events about local agents are at least this far apart."""
+"""Sets the minimum time between two events that tell the page about changes of the local agents."""
 _FORWARDED_HEADERS = ("Accept", "Cache-Control", "Last-Event-ID")
 _NODE_UNAVAILABLE_STATUSES = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 
 
 class NodeProxy:
-    """Forwards reads to the cluster's nodes. The node that last responded is tried first, and a silent one last."""
+    """Forwards reads to the cluster's nodes.
+
+    The node that last responded is tried first, and a node that failed to respond in time is tried last.
+    """
 
     def __init__(self, endpoints: Sequence[str], token: str | None) -> None:
         self._endpoints, self._token, self._upstream = list(endpoints), token, ProxyUpstream()
@@ -95,9 +102,10 @@ async def get_from_node(request: web.Request) -> web.Response:
 
 @routes.get("/watch", allow_head=False)
 async def stream_events(request: web.Request) -> web.StreamResponse:
-    """Relay a node's event stream, and add an ``agents`` event whenever a local agent's status changes.
+    """Relay a node's event stream to the page, and add an ``agents`` event whenever a local agent's status changes.
 
-    Both are in one stream because a browser opens only six connections to a server, for all its tabs together.
+    Both kinds of events share one stream, because a browser opens only six connections to a server, for all its tabs
+    together.
     """
     response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
     try:
@@ -123,7 +131,10 @@ async def _copy_node_response(answer: ClientResponse) -> web.Response:
 
 
 async def _relay_node_events(answer: ClientResponse, response: web.StreamResponse) -> None:
-    """Relay the node's events. Write only whole events, so that one about agents never ends up inside another."""
+    """Relay the node's events to the page.
+
+    Write only whole events, so that an ``agents`` event on the same stream never ends up inside a node's event.
+    """
     rest = b""
     async for chunk in answer.content.iter_any():
         events, end, rest = (rest + chunk).rpartition(b"\n\n")

@@ -1,7 +1,9 @@
-"""Serves the page for an operator of any cluster, without a repository: a node's page, and verdicts on councils' tasks.
+"""Serves the web page for an operator of any cluster, without a repository.
 
-A node's own page cannot act, because a node has no operator's key. This server has one, so it listens only on loopback,
-and wants a token that lasts until it stops.
+It offers a node's page, plus verdicts on councils' tasks.
+
+A node's own page cannot perform actions, because a node has no operator's key. This server has the operator's key. So
+it listens only on loopback, and requires a token that is valid until the server stops.
 """
 
 from __future__ import annotations

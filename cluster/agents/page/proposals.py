@@ -1,6 +1,9 @@
-"""Serves ``POST /local/proposal``, which returns the view of a proposal that the user is editing. It changes nothing.
+"""Serves ``POST /local/proposal``, which returns the view of a proposed plan that the user is editing.
 
-The browser keeps the edits until they are accepted. So validation, layout and Markdown stay in one place, here.
+It changes nothing.
+
+The browser keeps the edits until the user accepts the plan, and asks this route to render them. So validation, layout
+and Markdown are implemented only on the server.
 """
 
 from __future__ import annotations
@@ -28,7 +31,10 @@ _GENERATED_ID_CHARS_MAX = 48
 
 
 class EditedProposal(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Holds the edited tasks that the request's body contains. A task without an id gets one from its title."""
+    """Holds the edited tasks of a proposed plan, from the request's body.
+
+    A task without an id gets an id that is derived from its title.
+    """
 
     tasks: Annotated[tuple[ProposedTaskDraft, ...], msgspec.Meta(max_length=2 * limits.PROPOSED_TASKS_MAX)]
 

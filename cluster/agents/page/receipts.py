@@ -14,9 +14,9 @@ from cluster.agents.page.context import PAGE_APP_KEY
 from cluster.agents.page.responses import PageError, format_as_sentence, json_response, require_query_parameter
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.receipts.audit import AuditRequirements, AuditResult, audit_history
-from cluster.agents.receipts.history import read_history
-from cluster.agents.receipts.text import describe_merge
-from cluster.agents.receipts.trust import parse_trust
+from cluster.agents.receipts.history import read_audited_history
+from cluster.agents.receipts.text import describe_audited_merge
+from cluster.agents.receipts.trust import parse_trusted_keys
 from cluster.agents.receipts.verify import AuditedMerge
 
 routes = web.RouteTableDef()
@@ -69,21 +69,24 @@ async def get_receipt(request: web.Request) -> web.Response:
     if faults:
         status, summary = ReceiptStatus.FAILED, "The receipt fails the audit."
     facts = (
-        tuple(ReceiptRow(label.capitalize(), text) for label, text in describe_merge(merge).items()) if merge else ()
+        tuple(ReceiptRow(label.capitalize(), text) for label, text in describe_audited_merge(merge).items())
+        if merge
+        else ()
     )
     return json_response(ReceiptView(status, summary, commit, facts, faults, f"swoosh audit {revision}"))
 
 
 async def _audit_batch(home: Home, branches: Branches, commit: str, target: str) -> tuple[AuditResult, str]:
-    """Audit a merge and the rest of its batch, whose last commit has the checked tree.
+    """Audit the merge ``commit`` together with the later merges of its batch, because only the batch's last commit has
+    the tree that was checked.
 
-    Return the result and the audited revision range.
+    Return the audit result and the audited revision range.
     """
-    trust = parse_trust(await read_trusted_keys(home))
+    trust = parse_trusted_keys(await read_trusted_keys(home))
     has_parent = await branches.has_commit(f"{commit}~1")
 
     async def until(end: str) -> tuple[AuditResult, str]:
-        history = await read_history(home.top, [f"{commit}~1..{end}" if has_parent else end])
+        history = await read_audited_history(home.top, [f"{commit}~1..{end}" if has_parent else end])
         return audit_history(
             history, trust, AuditRequirements()
         ), f"{commit[:SHORT_COMMIT_DIGITS]}~1..{end[:SHORT_COMMIT_DIGITS]}" if has_parent else end[:SHORT_COMMIT_DIGITS]

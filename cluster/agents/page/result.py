@@ -23,9 +23,9 @@ routes = web.RouteTableDef()
 
 
 class OutstandingWorkCache:
-    """Caches the work that the user has not taken yet.
+    """Caches the merged work that the user has not taken into their branch yet.
 
-    Every open tab asks for it often, but it changes only with the user's branch or a merge.
+    Every open tab asks for that work often, but it changes only when the user's branch moves or a task is merged.
     """
 
     def __init__(self) -> None:
@@ -47,9 +47,9 @@ OUTSTANDING_CACHE_APP_KEY = web.AppKey("outstanding work", OutstandingWorkCache)
 
 
 class _RevertRequest(msgspec.Struct, frozen=True):
-    """Holds the body of a revert request.
+    """Holds the body of a request to revert a task.
 
-    A repeated revert continues from the board's state, so it needs no idempotency key.
+    The request needs no idempotency key, because a repeated revert continues from the board's current state.
     """
 
     task: str

@@ -26,9 +26,15 @@ from cluster.runtime.clock import Clock
 from swoosh.client import Board, Policy
 
 CLUSTER_TIMEOUT_SECONDS = 6.0
-"""Limits how long a request waits for the cluster. The page itself waits a little longer, and so learns the reason."""
+"""Limits how long the page server waits for the cluster during a request.
+
+The browser waits a little longer, and so receives the reason for a timeout.
+"""
 SHUTDOWN_GRACE_SECONDS = 0.1
-"""Limits how long requests may continue at shutdown. Streams never end by themselves."""
+"""Limits how long requests may continue when the page server shuts down.
+
+A limit is needed because event streams never end by themselves.
+"""
 _SILENT_LOGGER = logging.Logger(__name__, logging.CRITICAL + 1)
 """Discards aiohttp's own messages. They quote malformed requests, which may contain the token."""
 

@@ -1,9 +1,9 @@
 """Serves ``GET /local/transcript``, which returns a part of the transcript of an attempt, or of a ``reviewer``'s review
-of it.
+of that attempt.
 
-Without a position it returns the end. ``before`` and ``after`` ask for the part next to a position in the file of that
-``version``. With ``wait``, the response is delayed until there is something new, but only briefly: a browser has six
-connections to a server, for all its tabs.
+Without a position, the route returns the end of the transcript. ``before`` and ``after`` ask for the part next to a
+position in the file of the given ``version``. With ``wait``, the response is delayed until the transcript has new
+entries. That delay is short, because a browser has only six connections to a server, for all its tabs.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ WAIT_SECONDS, LOOK_SECONDS = 1.0, 0.05
 _MARKDOWN_ENTRY_KINDS = (TranscriptEntryKind.MESSAGE, TranscriptEntryKind.PERSON)
 
 
-class PositionedEntry(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Holds a transcript entry that begins at the position ``at``.
+class PageTranscriptEntry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Holds a transcript entry for the page, which begins at the position ``at`` in the transcript file.
 
-    It replaces an earlier entry at that position, which it continues.
+    If the page already has an entry at that position, this entry is a longer version of it and replaces it.
     """
 
     at: int
@@ -41,12 +41,13 @@ class PositionedEntry(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class TranscriptSlice(msgspec.Struct, frozen=True):
-    """Holds the entries from ``start`` to ``end`` of a transcript file with ``size`` bytes.
+    """Holds the entries from position ``start`` to ``end`` of a transcript file that has ``size`` bytes.
 
-    If ``version`` is not the requested one, they are the file's last entries. ``missing`` says why there is no file.
+    If the file's ``version`` differs from the requested version, the entries are the file's last entries instead.
+    ``missing`` says why there is no transcript file.
     """
 
-    entries: list[PositionedEntry] = []
+    entries: list[PageTranscriptEntry] = []
     start: int = 0
     end: int = 0
     size: int = 0
@@ -101,7 +102,7 @@ async def _read_transcript_slice(
         else:
             lines = transcript.prepend_earlier_pieces(transcript.read_part_after(after))
     shown = [
-        PositionedEntry(start, entry, await _parse_entry_markdown(page, entry))
+        PageTranscriptEntry(start, entry, await _parse_entry_markdown(page, entry))
         for start, _, entry in reader.join_message_pieces(lines)
     ]
     start, end = (lines[0].start, lines[-1].end) if lines else (after or 0, after or 0)

@@ -19,7 +19,7 @@ routes = web.RouteTableDef()
 
 @routes.get("/view/session")
 async def get_session(request: web.Request) -> web.Response:
-    """Tell the page that it can perform actions, for which project, and in whose name."""
+    """Tell the page that this server can perform actions, for which project, and in which user's name."""
     page = request.app[PAGE_APP_KEY]
     user = (await page.read_key_names()).get(page.board.client.principal)
     return json_response(PageSession(can_act=True, project=page.board.project, user=user, can_judge=True))

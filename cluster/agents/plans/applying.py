@@ -22,12 +22,11 @@ async def apply_sync_steps(board: Board, steps: Iterable[PlanSyncStep]) -> Refus
 
 
 async def add_missing_plan_items(board: Board, plans: Sequence[Plan]) -> PlanSyncDecision:
-    """Add the open items that the board lacks, as tasks that are not synced with a file.
+    """Add the plans' open items that the board lacks, as tasks that do not follow later changes of the plan files.
 
-    Return the sync that was applied.
+    Return the sync decision that was applied.
 
-    Raises:
-        ValueError: The plans are not valid, or the cluster has not accepted a step.
+    Raise ``ValueError`` if the plans are not valid, or if the cluster does not accept a step.
     """
     known = (await board.read()).tasks
     sync = decide_add_only_sync(plans, known)

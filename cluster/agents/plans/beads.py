@@ -1,7 +1,7 @@
-"""Reads the ``issues.jsonl`` of beads: one issue on each line.
+"""Reads the file ``issues.jsonl`` of the issue tracker beads, which has one issue on each line.
 
-Of its many kinds of dependencies, only ``blocks``, ``waits-for``, ``conditional-blocks`` and ``parent-child`` say when
-work can begin. The others are links, and go into the text.
+Of beads' many kinds of dependencies, only ``blocks``, ``waits-for``, ``conditional-blocks`` and ``parent-child`` say
+when work can begin. The other kinds are mere links, which are added to the task's text.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ def is_beads_issue(value: object) -> bool:
     return isinstance(value, PlanRecord) and ("_type" in value.fields or {"id", "title"} <= value.fields.keys())
 
 
-def read_beads(lines: Sequence[PlanRecord], name: str) -> Plan:
-    """Read beads issues as a plan in which an epic comes after its children.
+def read_beads_plan(lines: Sequence[PlanRecord], name: str) -> Plan:
+    """Read the issues of the tracker beads as a plan, in which an epic depends on its children.
 
-    Skip lines that are not issues, such as memories.
+    Skip lines that are not issues, such as beads' memory records.
     """
     issues, notes = [line for line in lines if line.read_text_field("_type") in ("", "issue")], list[PlanNote]()
     titles = {
@@ -96,5 +96,5 @@ def _list_deferral_reasons(issue: PlanRecord) -> list[str]:
     kind = issue.read_text_field("issue_type")
     reasons = [f"an issue of the type {kind} is not a task"] if kind in _NON_TASK_ISSUE_TYPES else []
     return reasons + [
-        f"it has {name}" for name in ("defer_until", "pinned", "is_template", "ephemeral") if issue.read_value(name)
+        f"it has {name}" for name in ("defer_until", "pinned", "is_template", "ephemeral") if issue.read_raw_field(name)
     ]

@@ -15,7 +15,7 @@ from swoosh.task_ids import slugify
 
 
 class Plan(NamedTuple):
-    """Holds the tasks of a brief as {name: title}, and the hash of exactly these tasks."""
+    """Holds the tasks of a Design Brief as {name: title}, and the hash of that mapping."""
 
     tasks: dict[str, str]
     plan_hash: str

@@ -1,7 +1,10 @@
-"""Keeps the rules by which the first releases named the items of every Markdown file. These rules must not change.
+"""Keeps the rules by which SWOOSH's first releases named the checklist items of every Markdown file.
 
-Boards have tasks with these names, and the workers of a council must get the same plan from a Design Brief regardless
-of their release. A mark counts only at the end of a line, and a title is the whole first paragraph.
+These rules must not change.
+
+Existing boards have tasks with names from these rules, and the workers of a council must get the same plan from a
+Design Brief regardless of their release. Under these rules, a mark such as ``{#name}`` counts only at the end of a
+line, and an item's title is its whole first paragraph.
 """
 
 from __future__ import annotations
@@ -31,9 +34,10 @@ def parse_name_and_title(box: Checkbox) -> tuple[str, str]:
 
 
 def find_broken_mark(box: Checkbox) -> str | None:
-    """Return text at the end of a line that looks like a mark, but is malformed or is a second mark.
+    """Return text at the end of one of the item's lines that looks like a ``{#name}`` mark, but is malformed or is the
+    item's second mark.
 
-    Return None if there is none.
+    Return None if the item has no such text.
     """
     found = _MALFORMED_MARK_PATTERN.search(_MARK_PATTERN.sub(".", box.paragraph, count=1))
     return found[0].strip() if found else None

@@ -16,10 +16,13 @@ from cluster.agents.policy.plans.model import PlanError
 _OPENING_DELIMITER = re.compile(r"\s*+---[ \t]*\n(?=(?:[ \t]*(?:#.*)?\n)*[ \t]*+[\w\"' -]+:)")
 _CLOSING_DELIMITER = re.compile(r"^(?:---|\.\.\.)[ \t]*$", re.MULTILINE)
 _ASSIGNEE_OR_REPORTER_FIELD = re.compile(r"^(?:assignee|reporter):.*(?:\n[ \t]*- .*)*", re.MULTILINE)
-"""These fields are removed before parsing, because Backlog.md accepts ``assignee: @ada``, which is not valid YAML."""
+"""Matches the front matter fields ``assignee`` and ``reporter``.
+
+They are removed before parsing, because Backlog.md accepts ``assignee: @ada``, which is not valid YAML.
+"""
 _FRONT_MATTER_CHARS_MAX = 10_000
-"""This limits the nesting of lists. libyaml crashes the process if they are nested about ten times as deep as this
-allows.
+"""Limits the length of front matter, and so how deeply its lists can be nested. libyaml crashes the process if
+lists are nested about ten times as deep as this length allows.
 """
 
 
@@ -75,9 +78,9 @@ def _parse_yaml_pairs(header: str, file: str, line: int) -> list[tuple[yaml.Node
 
 
 def _unwrap_scalar(node: yaml.Node) -> object:
-    """Return the text of a scalar node, or None for YAML's null.
+    """Return the text of a scalar YAML node, or None for YAML's null.
 
-    Return other nodes unchanged; a record refuses to read them as text.
+    Return any other node unchanged. ``PlanRecord`` later refuses to read such a node as text.
     """
     if not isinstance(node, yaml.ScalarNode):
         return node

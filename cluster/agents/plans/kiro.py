@@ -1,7 +1,8 @@
-"""Reads the ``tasks.md`` of Kiro: ``- [ ] 2.1 Write the parser``.
+"""Reads the ``tasks.md`` of Kiro, whose items look like ``- [ ] 2.1 Write the parser``.
 
-A number, not the indentation, says whose part an item is. Each item builds on the one before, unless the file ends with
-a graph of waves. ``[ ]*`` is an optional item, ``[-]`` one that Kiro has begun, and ``[~]`` one that it has queued.
+An item's number, not its indentation, determines its parent. Each item depends on the previous item, unless the file
+ends with a graph of waves, which are groups of items that can run in parallel. ``[ ]*`` marks an optional item, ``[-]``
+an item that Kiro has begun, and ``[~]`` an item that Kiro has queued.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _OPTIONAL_ITEMS_NOTE = "optional items, such as this one, are added too; tick th
 _PARENT_FIRST_NOTE = "an item with steps of its own and only optional parts, such as this one, comes before its parts"
 
 
-def is_kiro(document: MarkdownDocument) -> bool:
+def is_kiro_task_list(document: MarkdownDocument) -> bool:
     """Return whether at least half of the items are numbered, and another sign shows that Kiro wrote the document."""
     boxes = document.checkboxes
     numbered = sum(_ITEM_NUMBER_PREFIX.match(box.paragraph) is not None for box in boxes)
@@ -44,10 +45,11 @@ def is_kiro(document: MarkdownDocument) -> bool:
     return is_in_place or any(box.starred for box in boxes) or any(map(_KIRO_INDICATOR_PATTERN.match, document.lines))
 
 
-def read_kiro(document: MarkdownDocument) -> Plan:
+def read_kiro_plan(document: MarkdownDocument) -> Plan:
     """Read a Kiro task list as a plan.
 
-    Raise ``PlanError`` if the graph of waves cannot be read, or names a number that the list lacks.
+    Raise ``PlanError`` if the list's dependency graph (its "waves") cannot be read, or names a task number that is not
+    in the list.
     """
     notes, numbers = list(document.find_malformed_checkboxes()), dict[Checkbox, str | None]()
     for box in document.checkboxes:
@@ -94,9 +96,9 @@ def _draft_item_from_checkbox(
 
 
 def _append_note_once(notes: list[PlanNote], note: PlanNote) -> None:
-    """Append the note unless one with the same text exists.
+    """Append ``note`` to ``notes`` unless a note with the same text is already there.
 
-    A rule often applies to dozens of items, and only the first is named.
+    The same remark often applies to dozens of plan items, so it is reported only for the first of them.
     """
     if all(each.text != note.text for each in notes):
         notes.append(note)
@@ -109,10 +111,11 @@ def _order_nested_items(
     document: MarkdownDocument,
     notes: list[PlanNote],
 ) -> Iterator[PlanItemDraft]:
-    """Yield the items below a parent in the order in which they are worked on, and set the parent of each subtask.
+    """Yield the items nested below ``parent`` in the order in which they are worked on, and set the parent of each
+    subtask.
 
-    Kiro writes a task and its tests as an item with steps of its own and only optional subtasks. Such an item comes
-    before its subtasks.
+    An item usually comes after its subtasks. An item that has its own steps and only optional subtasks comes before
+    them, because that is how Kiro writes a task and its tests.
     """
     for box in parts.get(parent, ()):
         draft, own = drafts[box], parts.get(box, ())
@@ -133,7 +136,11 @@ def _order_nested_items(
 
 
 def _parse_waves(document: MarkdownDocument, drafts: Mapping[str, PlanItemDraft]) -> list[list[PlanItemDraft]]:
-    """Parse the graph that newer versions of Kiro append: ``{"waves": [{"id": 0, "tasks": ["1.1", "2.1"]}]}``."""
+    """Parse the dependency graph that newer versions of Kiro append, and return the items of each wave (parallel
+    group).
+
+    The graph looks like ``{"waves": [{"id": 0, "tasks": ["1.1", "2.1"]}]}``.
+    """
     block = next((each for each in document.code_blocks if re.match(r'\s*\{\s*"waves"', each.text)), None)
     graph = parse_json_records(block.text, document.name, block.line + 1) if block else None
     waves = []
@@ -147,9 +154,10 @@ def _parse_waves(document: MarkdownDocument, drafts: Mapping[str, PlanItemDraft]
 
 
 def _order_by_waves(waves: Sequence[Sequence[PlanItemDraft]], order: Sequence[PlanItemDraft]) -> Iterator[PlanNote]:
-    """Make each wave follow the previous one.
+    """Make the items of each Kiro wave (parallel group) wait for the items of the previous wave.
 
-    Make an item that is in no wave, such as a checkpoint, follow all items above it.
+    Make an item that is in no wave, such as a checkpoint, wait for all items above it in the file, and yield a note
+    about that item if it is open.
     """
     chain_draft_groups(waves)
     in_waves = {draft.item.id for wave in waves for draft in wave}

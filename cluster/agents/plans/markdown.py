@@ -1,6 +1,7 @@
-"""Finds the checkboxes of a Markdown text, with the headings above and the text below each. It does not interpret them.
+"""Finds the checkboxes of a Markdown text, with the headings above and the text below each checkbox.
 
-A checkbox counts if a reader of the rendered page sees one. That includes quotations, but not code or comments.
+This module does not interpret the checkboxes as tasks. It finds every checkbox that is visible on the rendered page,
+including those in block quotes, but not those in code or comments.
 """
 
 from __future__ import annotations
@@ -92,19 +93,19 @@ class MarkdownDocument:
         ]
 
     def list_sections(self) -> list[tuple[tuple[MarkdownHeading, ...], range]]:
-        """Return a pair for each section.
+        """List the document's sections as pairs of headings and line indexes.
 
-        It holds the enclosing headings followed by the section's own, and the indexes of the section's lines.
+        The headings of a section are its enclosing headings, followed by its own heading.
         """
         ends = {each.line: len(self.lines) for each in (self._headings[-1] if self._headings else ())}
         for before, headings in pairwise(self._headings):
             ends.update((each.line, headings[-1].line - 1) for each in before[len(headings) - 1 :])
         return [(headings, range(headings[-1].line, ends[headings[-1].line])) for headings in self._headings]
 
-    def with_extra_items(self, items: Sequence[Checkbox]) -> MarkdownDocument:
-        """Return a copy of this document with additional items.
+    def copy_with_extra_items(self, items: Sequence[Checkbox]) -> MarkdownDocument:
+        """Return a copy of this document whose checkboxes also include ``items``.
 
-        Checkboxes inside these items become part of their text.
+        An existing checkbox that lies inside one of ``items`` becomes part of that item's text.
         """
         inside, document = {number for item in items for number in item.body}, copy(self)
         outside = (box for box in self.checkboxes if box.line - 1 not in inside)
@@ -136,9 +137,9 @@ class MarkdownDocument:
                 yield from enumerate(token.content.split("\n"), token.map[0] + 1)
 
     def find_malformed_checkboxes(self) -> Iterator[PlanNote]:
-        """Yield a note for each line that looks like a checkbox item but is not one.
+        """Yield a note for each line that looks like a checkbox item but does not parse as a checkbox item.
 
-        Ignore closed code blocks and comments.
+        Ignore lines inside closed code blocks and comments.
         """
         explained = self._box_lines | {box.line - 1 for box in self.checkboxes}
         for token in self._tokens:

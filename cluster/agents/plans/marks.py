@@ -1,4 +1,7 @@
-"""Reads and writes the mark of an item, such as ``{#docs after=parser priority=1 label=web files=docs/,README.md}``."""
+"""Reads and writes the mark of a plan item, which holds the item's name and settings in braces.
+
+An example is ``{#docs after=parser priority=1 label=web files=docs/,README.md}``.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ PRIORITY_BY_SPELLING = {
     **dict.fromkeys(("critical", "urgent", "highest"), 0),
     **{"high": 1, "medium": 2, "normal": 2, "low": 3, "lowest": 4},
 }
-"""This maps the spellings that people and other tools use to priority numbers."""
+"""Maps each way in which people and other tools write a priority, such as "high" or "p1", to its priority number."""
 _CANONICAL_MARK_KEYS = {
     "after": "after",
     "priority": "priority",
@@ -60,10 +63,10 @@ class ItemMark(NamedTuple):
 
 
 def extract_item_mark(paragraph: str) -> tuple[str, ItemMark, list[str]]:
-    """Return the paragraph without its mark, the parsed mark, and warnings about text that looks like a mark but stays
-    in the paragraph.
+    """Split the ``{#name ...}`` mark off a plan item's paragraph.
 
-    The mark is the first one that ends a line, or else the first one outside of code.
+    Return the paragraph without the mark, the parsed mark, and warnings about remaining text that looks like a mark.
+    Use the first mark that ends a line, or else the first mark outside of code.
 
     Raises:
         ValueError: A line ends with a malformed mark, or with a second mark.
@@ -116,7 +119,9 @@ def _unquote_value(value: str) -> str:
 
 
 def format_item_mark(item: PlanItem) -> str:
-    """Format the mark that gives an item its id, dependencies, priority, labels, files and acceptance command."""
+    """Format the ``{#name ...}`` mark that states a plan item's id, dependencies, priority, labels, files and
+    acceptance command.
+    """
     priority = () if item.priority == PRIORITY_NORMAL else (str(item.priority),)
     settings = {"after": item.after, "priority": priority, "label": item.labels, "files": item.files}
     settings["acceptance"] = (item.acceptance,) if item.acceptance else ()

@@ -45,7 +45,7 @@ _TITLE_ESCAPE_PATTERN = re.compile(r"(?<=<)\\(\\*!--)|\\(\{)|\A\\(\\*~~)")
 
 
 class ParsedCheckboxItem(NamedTuple):
-    """Holds the plan item of a checkbox, and whether its mark gives it a name."""
+    """Holds the plan item parsed from a checkbox, and whether a ``{#name}`` mark names the item explicitly."""
 
     item: PlanItem
     is_named: bool
@@ -144,21 +144,23 @@ def find_phase_heading(box: Checkbox) -> MarkdownHeading | None:
 
 
 def shorten_phase_name(text: str) -> str:
-    """Shorten a text so that it fits as the name of a phase on the board."""
+    """Truncate ``text`` to the length that the task board allows for the name of a plan's phase."""
     return to_short_line(text, limits.NAME_CHARS_MAX - 1)
 
 
 def format_checklist(items: Iterable[PlanItem]) -> str:
-    """Format a checklist that parses back into these items, except for white space in titles and at the ends of
-    lines.
+    """Format ``items`` as a Markdown checklist.
+
+    Parsing the checklist gives the same items again, except for white space in titles and at the ends of lines.
     """
     return "\n".join(map(_format_checklist_item, items))
 
 
 def _format_checklist_item(item: PlanItem) -> str:
-    """Format one item.
+    """Format a plan item as an entry of a Markdown checklist.
 
-    Put its text into a code block if it would otherwise be misread, for example because it has checkboxes.
+    Put the item's text into a code block if the parser would otherwise misread the text, for example because it
+    contains checkboxes.
     """
     title = re.sub(r"(?<=<)(?=\\*!--)|(?=\{)|\A(?=\\*~~)", r"\\", " ".join(item.title.split()))
     line, text = (

@@ -1,9 +1,7 @@
-"""Provides the helpers that Spec Kit's and Kiro's task lists share.
+"""Provides the helpers that the readers of Spec Kit's and Kiro's numbered task lists share.
 
-Each feature has its own list, and each list restarts its numbering.
-
-So an id begins with the name of the feature. That name depends only on the file's path, and no other plan can change
-it.
+These tools keep one list for each feature, and each list restarts its numbering. So an item's id begins with the name
+of its feature. The feature's name depends only on the path of the list, and no other plan can change it.
 """
 
 from __future__ import annotations
@@ -36,9 +34,9 @@ _EXCLUDED_FILE_HINT_PATTERN = re.compile(
 
 
 def derive_feature_name(name: str) -> str | None:
-    """Return the folder name of a ``tasks.md``, or the stem of any other file.
+    """Derive the name of the feature that a task list describes from ``name``, the path of the list.
 
-    Return None for a top-level ``tasks.md``.
+    Use the folder name of a ``tasks.md``, or the stem of any other file. Return None for a top-level ``tasks.md``.
     """
     path = PurePosixPath(name)
     feature = path.parent.name if path.stem.lower() == "tasks" else path.stem
@@ -46,9 +44,10 @@ def derive_feature_name(name: str) -> str | None:
 
 
 def build_numbered_item(parsed: ParsedCheckboxItem, name: str, title: str, *paragraphs: str) -> PlanItem:
-    """Build an item whose id comes from ``name``, unless its mark names it.
+    """Build the plan item for a checkbox of a numbered task list.
 
-    Append ``paragraphs`` to its text, and use the paths that it mentions as file hints.
+    Derive the item's id from ``name``, unless a ``{#name}`` mark names the item. Append ``paragraphs`` to the item's
+    text, and use the paths that the item mentions as file hints.
     """
     item = parsed.item
     item_id = item.id if parsed.is_named else derive_task_id(name)
@@ -65,9 +64,9 @@ def build_numbered_item(parsed: ParsedCheckboxItem, name: str, title: str, *para
 
 
 def is_step_within_task(box: Checkbox, tasks: Collection[Checkbox], file: str, notes: list[PlanNote]) -> bool:
-    """Return whether an unnumbered checkbox is only part of the text of its enclosing task.
+    """Return whether the unnumbered checkbox ``box`` is only a step in the text of its enclosing task.
 
-    A mark makes it a task of its own.
+    A checkbox with a ``{#name}`` mark is a separate task instead.
     """
     task = find_enclosing_task(box, tasks)
     if task is None or "{#" in box.paragraph:
@@ -78,13 +77,16 @@ def is_step_within_task(box: Checkbox, tasks: Collection[Checkbox], file: str, n
 
 
 def find_direct_subtasks(box: Checkbox, tasks: Collection[Checkbox]) -> Iterator[Checkbox]:
-    """Yield the outermost nested checkboxes that are tasks. The other checkboxes are steps in this item's text."""
+    """Yield the outermost checkboxes nested in ``box`` that are among ``tasks``.
+
+    The other nested checkboxes are only steps in the text of ``box``.
+    """
     for child in box.children:
         yield from [child] if child in tasks else find_direct_subtasks(child, tasks)
 
 
 def find_enclosing_task(box: Checkbox, tasks: Collection[Checkbox]) -> Checkbox | None:
-    """Return the innermost of these tasks in which the checkbox is nested, or None."""
+    """Return the innermost of ``tasks`` in which the checkbox ``box`` is nested, or None."""
     parent = box.parent
     while parent and parent not in tasks:
         parent = parent.parent

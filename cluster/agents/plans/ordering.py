@@ -28,10 +28,11 @@ _ALSO_IMPLEMENTS_PATTERN = re.compile(r"\b(?:and|then) (?:fix|implement|make (?:
 
 @dataclass(slots=True)
 class PlanItemDraft:
-    """Holds an item with only its explicit dependencies, the id of its parent, and the ids of the items that it
-    follows.
+    """Holds a plan item before its implied dependencies are added.
 
-    For an item that writes tests before their code, ``passes_with`` names the items that write this code.
+    ``item`` has only its explicit dependencies. ``parent`` is the id of its parent, and ``follows`` holds the ids of
+    the items that the plan's order puts before it. For an item that writes tests first, ``passes_with`` names the items
+    that make those tests pass.
     """
 
     item: PlanItem
@@ -43,12 +44,12 @@ class PlanItemDraft:
 def build_ordered_plan(
     name: str, plan_format: PlanFormat, drafts: Sequence[PlanItemDraft], notes: Iterable[PlanNote]
 ) -> Plan:
-    """Build a plan whose items have both their explicit and their implied dependencies.
+    """Build a plan whose items have both their explicit dependencies and the dependencies that their order implies.
 
-    If two drafts share an id, the open one gets the dependencies.
+    If two drafts share an id, the draft that is still open gets the dependencies.
 
     Raises:
-        PlanError: The parents form a cycle.
+        PlanError: The parents of the items form a cycle.
     """
     by_id = {each.item.id: each for each in sorted(reversed(drafts), key=lambda each: each.item.is_open)}
     by_id = {each.item.id: each for each in drafts if by_id[each.item.id] is each}
@@ -103,7 +104,10 @@ def _list_ancestor_ids(draft: PlanItemDraft, drafts: Mapping[str, PlanItemDraft]
 def _list_inherited_dependencies(
     key: str, items: Mapping[str, PlanItem], ancestors: Mapping[str, list[str]]
 ) -> list[str]:
-    """Return the dependencies of an item's open ancestors, except for those ancestors' own subtasks."""
+    """Return the dependencies that the item ``key`` inherits from its open ancestors.
+
+    An ancestor's dependencies on its own subtasks are not inherited.
+    """
     are_open = (items[above] for above in ancestors[key] if items[above].is_open)
     return [name for above in are_open for name in above.after if above.id not in ancestors.get(name, ())]
 
@@ -125,10 +129,12 @@ def _defer_dependents(items: dict[str, PlanItem], needs: Mapping[str, Sequence[s
 
 
 def _add_implied_dependencies(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]]) -> list[PlanNote]:
-    """Add the implied dependencies to the explicit ones.
+    """Add the dependencies that the plan's order implies to the explicit dependencies of ``items``, and return notes
+    about problems.
 
-    Items that would form a cycle under both kinds together share one place in the implied order. An item that is not
-    open passes on the open items before it, so that ticking off an item in the middle does not break the order.
+    Items whose explicit and implied dependencies would together form a cycle share one place in the implied order. An
+    item that waits for a closed item also waits for the open items before the closed item, so that ticking off an item
+    in the middle does not break the order.
     """
     graph = {key: (*item.after, *implied[key]) for key, item in items.items()}
     stands_for: dict[str, Sequence[str]] = {}
@@ -163,10 +169,10 @@ def _add_implied_dependencies(items: dict[str, PlanItem], implied: Mapping[str, 
 def _map_tests_to_implementations(
     items: Mapping[str, PlanItem], drafts: Mapping[str, PlanItemDraft]
 ) -> dict[str, Sequence[str]]:
-    """Map each item that writes failing tests to the items that make them pass.
+    """Map each plan item that writes failing tests to the items that make those tests pass.
 
-    Unless the format's reader has named them, they are the items that depend on it, or else the next item with the same
-    parent, or else that parent.
+    Use the draft's ``passes_with`` if it is set. Otherwise use the items that depend on the test item, or else the next
+    item with the same parent, or else the parent itself.
     """
     found: dict[str, Sequence[str]] = {key: each.passes_with for key, each in drafts.items() if each.passes_with}
     waiting = {
@@ -191,9 +197,10 @@ def _map_tests_to_implementations(
 def _group_tests_with_implementations(
     items: Mapping[str, PlanItem], code_of: Mapping[str, Sequence[str]]
 ) -> Iterator[ItemGroup]:
-    """Yield groups of open test items, their implementations, and the items that must come between the two.
+    """Yield groups of plan items, each with open test items, their implementations, and the items that must come
+    between them.
 
-    Yield nothing for a plan with a cycle, which is refused.
+    Yield nothing if the plan has a dependency cycle, since such a plan is refused.
     """
     graph = {key: list(item.after) for key, item in items.items()} if code_of else {}
     if any(sum(items[key].is_open for key in each) > 1 for each in _find_strongly_connected_components(graph)):
@@ -208,7 +215,7 @@ def _group_tests_with_implementations(
 
 
 def _find_strongly_connected_components(graph: Mapping[str, Sequence[str]]) -> Iterator[list[str]]:
-    """Yield the strongly connected components, each after those that it reaches.
+    """Yield the strongly connected components of ``graph``, each after all components that are reachable from it.
 
     This is an iterative form of Tarjan's algorithm.
     """

@@ -1,4 +1,6 @@
-"""Converts a proposal to a checklist in SWOOSH's own notation for a person to edit, and parses the edited checklist."""
+"""Converts a list of proposed tasks to a checklist in SWOOSH's own notation for a person to edit, and parses the
+edited checklist.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import ProposedTask
 
 PROPOSAL_FILE_NAME = "plan.md"
-"""The editor and the error messages use this name for the text."""
+"""The checklist of proposed tasks has this file name in the user's editor and in error messages."""
 _EDITOR_INSTRUCTIONS = """\
 <!--
 Each item becomes a task, and the indented lines below it are its text. Change, add or delete items, and then save and
@@ -35,9 +37,9 @@ def format_proposal_checklist(tasks: Sequence[ProposedTask]) -> str:
 
 
 def parse_proposal_checklist(text: str, board: BoardSnapshot) -> tuple[ParsedProposal, list[str]]:
-    """Parse an edited checklist into a proposal, and return it with notes on text that the parser did not understand.
+    """Parse a checklist that a person has edited back into proposed tasks, leaving out ticked items.
 
-    Leave out ticked items.
+    Return the proposed tasks, and notes about text that the parser did not understand.
     """
     try:
         plan = parse_plan(text, PROPOSAL_FILE_NAME)

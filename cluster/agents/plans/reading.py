@@ -17,7 +17,7 @@ from cluster.agents.policy.plans.model import ItemState, Plan, PlanError, PlanFo
 from swoosh.text import decode_text_file, describe_read_error
 
 PLAN_BYTES_MAX = 32 * 1024 * 1024
-"""This limit applies to one plan file, or to all files of a plan folder together."""
+"""A plan file, or all files of a plan folder together, may have at most this many bytes."""
 MARKDOWN_LINES_MAX = 200_000
 _TASK_LIST_GLOBS = ("tasks.md", "tasks.json", "issues.jsonl", "tasks/tasks.json", "*/tasks.md")
 """Spec Kit, Kiro, Task Master and beads keep their task lists at these paths within a folder."""
@@ -26,7 +26,7 @@ _STATE_BY_BACKLOG_FOLDER = {
     "archive/tasks": ItemState.CANCELLED,
     "drafts": ItemState.DEFERRED,
 }
-"""Backlog.md moves tasks to these folders, each of which implies a state."""
+"""Maps each folder to which Backlog.md moves task files to the state of the tasks in that folder."""
 _NON_TASK_FILE_PATTERN = re.compile(r"(?:readme|index|_?template)\.\w+", re.IGNORECASE)
 _MARKDOWN_SUFFIXES = (".md", ".markdown")
 _SUPPORTED_FORMATS_TEXT = "a Markdown checklist, or the tasks of Spec Kit, Kiro, Backlog.md, Task Master or beads"
@@ -72,7 +72,7 @@ def derive_plan_name(path: Path, root: Path) -> str:
 
 
 def list_plan_files(path: Path) -> list[Path]:
-    """List the files that make up the plan at this path."""
+    """List the files that make up the plan at ``path``, which is a file or a folder."""
     if not path.is_dir():
         return [path]
     return _find_task_lists(path) or [
@@ -107,9 +107,9 @@ def parse_plan(text: str, name: str, tag: str | None = None) -> Plan:
         raise PlanError(name, 1 if text.strip() else None, cause)
     if all("{#" in box.paragraph for box in document.checkboxes):  # titles may begin like other tools' numbers
         return read_checklist(document)
-    if spec_kit.is_spec_kit(document):
-        return spec_kit.read_spec_kit(document)
-    return kiro.read_kiro(document) if kiro.is_kiro(document) else read_checklist(document)
+    if spec_kit.is_spec_kit_task_list(document):
+        return spec_kit.read_spec_kit_plan(document)
+    return kiro.read_kiro_plan(document) if kiro.is_kiro_task_list(document) else read_checklist(document)
 
 
 def _parse_json_plan(text: str, name: str, tag: str | None) -> Plan:
@@ -120,7 +120,7 @@ def _parse_json_plan(text: str, name: str, tag: str | None) -> Plan:
     else:
         top = parse_json_records(text, name)
         if isinstance(top, PlanRecord) and task_master.find_task_master_tags(top):
-            return task_master.read_task_master(top, tag)
+            return task_master.read_task_master_plan(top, tag)
         values = [(lines[0][0], each) for each in (top if isinstance(top, list) and top else [top])]
     for number, value in values:
         if not beads.is_beads_issue(value):
@@ -130,7 +130,7 @@ def _parse_json_plan(text: str, name: str, tag: str | None) -> Plan:
                 "this JSON is in no known format: Task Master has a list of `tasks`, and an issue of beads has an `id` "
                 "and a `title`",
             )
-    return beads.read_beads([value for _, value in values], name)
+    return beads.read_beads_plan([value for _, value in values], name)
 
 
 def _read_plan_file(path: Path, root: Path, tag: str | None) -> Plan:
@@ -142,8 +142,9 @@ def _read_plan_file(path: Path, root: Path, tag: str | None) -> Plan:
 
 
 def _drop_finished_dependencies(plan: Plan, folder: Path, root: Path) -> Plan:
-    """Remove the dependencies of a Backlog.md task file on finished tasks in other files, so that it does not wait
-    for them.
+    """Return the plan of a single Backlog.md task file without its dependencies on finished tasks in ``folder``.
+
+    The task would otherwise wait for those finished tasks.
     """
     with suppress(PlanError):
         items = read_plan(folder, root).items

@@ -46,13 +46,13 @@ class PlanRecord:
     line: int
     _read: set[str] = field(default_factory=set)
 
-    def read_value(self, *names: str) -> Any:
+    def read_raw_field(self, *names: str) -> Any:
         self._read.update(names)
         return next((self.fields[name] for name in names if self.fields.get(name) is not None), None)
 
     def read_text_field(self, *names: str) -> str:
         """Return a text or number field as text. Format a list with one bullet line per value."""
-        value = self.read_value(*names)
+        value = self.read_raw_field(*names)
         if isinstance(value, list):
             return "\n".join(f"- {self._normalize_text_value(names[0], each)}" for each in value)
         return "" if value is None else self._normalize_text_value(names[0], value)
@@ -65,31 +65,34 @@ class PlanRecord:
 
     def read_text_list(self, *names: str) -> list[str]:
         """Return a list of texts. The field may be a list, or one text with commas."""
-        value = self.read_value(*names)
+        value = self.read_raw_field(*names)
         if isinstance(value, list):
             return [text for each in value if each is not None and (text := self._normalize_text_value(names[0], each))]
         return [text for each in self.read_text_field(*names).split(",") if (text := each.strip())]
 
     def read_child_records(self, name: str) -> list[PlanRecord]:
-        value = self.read_value(name) or []
+        value = self.read_raw_field(name) or []
         if not isinstance(value, list) or not all(isinstance(each, PlanRecord) for each in value):
             raise PlanError(self.file, self.line, f"{name} must be a list of objects, [{{...}}]")
         return value
 
     def format_sections(self, **headings: str) -> list[str]:
-        """Format the texts of these fields as Markdown sections, each below its heading."""
+        """Format record fields as Markdown sections, skipping empty fields.
+
+        ``headings`` maps each field's name to its heading.
+        """
         return [f"## {heading}\n\n{text}" for name, heading in headings.items() if (text := self.read_text_field(name))]
 
     def read_acceptance_command(self) -> str:
         """Return the task's acceptance command, or an empty string if it has none."""
         return self._normalize_text_value(
-            "acceptance_command", self.read_value("acceptance_command", "acceptanceCommand") or ""
+            "acceptance_command", self.read_raw_field("acceptance_command", "acceptanceCommand") or ""
         )
 
     def format_tags_line(self) -> str:
-        """Format the task's labels as a line of text.
+        """Format the task's labels as a ``Tags:`` line for the task's text.
 
-        As labels on the board, they would keep agents without them from taking the task.
+        They do not become labels on the board, because only agents with matching labels could then take the task.
         """
         tags = self.read_text_list("labels", "tags")
         return f"Tags: {', '.join(tags)}" if tags else ""
@@ -154,7 +157,9 @@ def parse_json_records(text: str, file: str, first_line: int = 1) -> Any:
 
 
 def split_line_and_cause(fault: str) -> tuple[int | None, str]:
-    """Split an error message from ``swoosh.text`` into its leading line number, if it has one, and its cause."""
+    """Split an error message from ``swoosh.text`` into its leading line number, or None if it has no number, and
+    the cause of the error.
+    """
     found = re.match(r"line (\d+)(?:: )?", fault)
     if found is None:
         return None, fault
@@ -177,7 +182,10 @@ def join_paragraphs(*paragraphs: str) -> str:
 
 
 def report_unread_fields(records: Iterable[PlanRecord], ignored: str) -> list[PlanNote]:
-    """Return one note for each field name that was not read, except for dates, authors and the names in ``ignored``."""
+    """Return one note for each field name in ``records`` that the plan's reader has not used.
+
+    Skip fields for dates and authors, and the names in ``ignored``.
+    """
     seen, notes = set(ignored.split()), []
     for record in records:
         for name in record.iter_unread_fields():
@@ -188,8 +196,9 @@ def report_unread_fields(records: Iterable[PlanRecord], ignored: str) -> list[Pl
 
 
 def check_unique_item_ids(items: Sequence[PlanItem]) -> None:
-    """Raise ``PlanError`` for a duplicate id, even if only one of its tasks is open, since either may be out of
-    date.
+    """Raise ``PlanError`` if two items share an id and at least one of them is open.
+
+    One open item is enough, because either of the two items may be out of date.
     """
     first: dict[str, PlanItem] = {}
     for item in items:

@@ -1,7 +1,7 @@
 """Reads the ``tasks.md`` of GitHub's Spec Kit: ``- [ ] T012 [P] [US1] Create the model in src/cart.py``.
 
-The order is that of Spec Kit's own ``implement`` command: phase by phase and item by item, except that neighbours with
-``[P]`` run side by side.
+Items are ordered as in Spec Kit's own ``implement`` command: phase by phase and item by item, except that adjacent
+items with the tag ``[P]`` run in parallel.
 """
 
 from __future__ import annotations
@@ -52,9 +52,9 @@ _ORDER_SENTENCE_PATTERN = re.compile(
     rf"(?:(?!{_NUMBER_LIST_PATTERN}) [\w /&*-]{{1,40}}(?=\())?(?P<right>{_NUMBER_LIST_PATTERN}))"
     r"|" + _NUMBER_LIST_PATTERN
 )
-"""This matches a sentence that orders tasks.
+"""Matches a sentence that states the order of two sets of Spec Kit tasks.
 
-Either side may have a name: "Models (T010-T011) before services (T012)", "T010 (models) blocks T012".
+The task numbers may come with a name, as in "Models (T010-T011) before services (T012)" or "T010 (models) blocks T012".
 """
 _PRIORITY_PATTERN = re.compile(r"Priority[*: ]*+(P\d)", re.IGNORECASE)
 _PHASE_INTRODUCTION_CHARS_MAX = 1_000
@@ -73,8 +73,9 @@ _INTEGRATION_HEADING_PATTERN = re.compile(rf"{_PHASE_NUMBER_PATTERN}Integration\
 
 
 def find_heading_items(document: MarkdownDocument) -> list[Checkbox]:
-    """Return the items of a ``tasks.md`` in which each task is a section, such as ``### T001 Title``, and
-    checkboxes are only criteria.
+    """Return the tasks of a ``tasks.md`` that writes each task as a heading, such as ``### T001 Title``.
+
+    In such a file, checkboxes are only acceptance criteria. Return an empty list for any other document.
     """
     if document.name.rpartition("/")[2] != "tasks.md" or any("{#" in box.paragraph for box in document.checkboxes):
         return []
@@ -94,8 +95,11 @@ def find_heading_items(document: MarkdownDocument) -> list[Checkbox]:
 
 
 def read_heading_plan(document: MarkdownDocument, items: Sequence[Checkbox]) -> Plan:
-    """Read a plan whose items are these headings. Raise ``PlanError`` as ``read_spec_kit`` does."""
-    plan = read_spec_kit(document.with_extra_items(items))
+    """Read a Spec Kit plan whose tasks are written as headings, which ``items`` holds.
+
+    Raise ``PlanError`` if a task depends on a task number that is not in the document.
+    """
+    plan = read_spec_kit_plan(document.copy_with_extra_items(items))
     text = (
         "each heading with a number is a task; it counts as done if it has [X] or ✅, if its status is done, "
         "or if all its checkboxes are ticked"
@@ -103,10 +107,11 @@ def read_heading_plan(document: MarkdownDocument, items: Sequence[Checkbox]) -> 
     return replace(plan, notes=(PlanNote(document.name, items[0].line, text), *plan.notes))
 
 
-def is_spec_kit(document: MarkdownDocument) -> bool:
-    """Return whether the items are numbered in the style T001.
+def is_spec_kit_task_list(document: MarkdownDocument) -> bool:
+    """Return whether the document is a Spec Kit task list, whose items have numbers such as T001.
 
-    One such item suffices in ``specs/NAME/tasks.md``; elsewhere half of them must be.
+    One numbered item suffices in ``specs/NAME/tasks.md``. In any other file, at least half of the items must be
+    numbered.
     """
     numbers = [found["number"] for box in document.checkboxes if (found := _TASK_PREFIX_PATTERN.match(box.paragraph))]
     if numbers and re.search(r"(?:^|/)specs/[^/]+/tasks\.md$", document.name):
@@ -115,7 +120,7 @@ def is_spec_kit(document: MarkdownDocument) -> bool:
     return any(number.startswith("T0") for number in numbers) and 2 * len(numbers) >= outermost
 
 
-def read_spec_kit(document: MarkdownDocument) -> Plan:
+def read_spec_kit_plan(document: MarkdownDocument) -> Plan:
     """Read a Spec Kit task list as a plan. Raise ``PlanError`` if an item depends on a number that the list lacks."""
     notes = list(document.find_malformed_checkboxes())
     tasks = _select_task_checkboxes(document, notes)
@@ -131,7 +136,7 @@ def read_spec_kit(document: MarkdownDocument) -> Plan:
             notes,
         )
     parts_first = sorted(tasks, key=lambda box: (box.body.stop, -box.line))
-    groups = groupby(parts_first, lambda box: (box.headings, box.parent) if _is_parallel(tasks[box]) else box)
+    groups = groupby(parts_first, lambda box: (box.headings, box.parent) if _has_parallel_tag(tasks[box]) else box)
     chain_draft_groups([drafts[box] for box in group] for _, group in groups)
     notes += _apply_order_sentences(document, numbers)
     _pair_tests_with_code(drafts)
@@ -149,15 +154,17 @@ class _TaskNumberIndex:
         return [number for number in re.findall(_TASK_NUMBER_PATTERN, text) if number not in self._positions]
 
     def find_referenced_drafts(self, text: str) -> Iterator[PlanItemDraft]:
-        """Yield the items to which a text such as "T002, T004-T007" refers."""
+        """Yield the drafts of the plan items to which ``text``, such as "T002, T004-T007", refers."""
         for first, last in _NUMBER_RANGE_PATTERN.findall(text):
             ends = [self._positions[number] for number in (first, last) if number in self._positions]
             yield from self._drafts[min(ends) : max(ends) + 1] if ends else ()
 
 
 def _select_task_checkboxes(document: MarkdownDocument, notes: list[PlanNote]) -> dict[Checkbox, re.Match[str] | None]:
-    """Select the checkboxes that are tasks. An unnumbered one needs a mark, a phase or numbered items in its
-    section.
+    """Select the checkboxes that are tasks, and map each to the match of its task number, or to None.
+
+    An unnumbered checkbox is a task only if it has a ``{#name}`` mark, belongs to a phase, or shares its section with
+    numbered items.
     """
     heads = {box: _TASK_PREFIX_PATTERN.match(box.paragraph) for box in document.checkboxes}
     sections = {box.headings[-1].line if box.headings else 0 for box, head in heads.items() if head}
@@ -204,11 +211,11 @@ def _draft_item_from_checkbox(
 
 
 def _pair_tests_with_code(drafts: Mapping[Checkbox, PlanItemDraft]) -> None:
-    """Link tests that are written first to the items that make them pass: the rest of their phase, up to its next
-    tests.
+    """Link each item that writes tests first to the items that make those tests pass.
 
-    Spec Kit's earlier template gives the tests a phase of their own. They then pass with the next phase, and with
-    "Integration" if that follows it.
+    Those are the remaining items of the same phase, up to the next section of tests. Spec Kit's earlier template puts
+    the tests in a separate phase. Such tests are linked to the next phase, and also to an "Integration" phase directly
+    after it.
     """
     sections = [(heading, list(boxes)) for heading, boxes in groupby(drafts, _find_tests_first_heading)]
     code: list[Checkbox] = []
@@ -238,14 +245,14 @@ def _find_phase_or_section(box: Checkbox) -> MarkdownHeading | None:
     return find_phase_heading(box) or next((each for each in box.headings if each.level > 1), None)
 
 
-def _is_parallel(head: re.Match[str] | None) -> bool:
+def _has_parallel_tag(head: re.Match[str] | None) -> bool:
     return head is not None and "[P]" in head[0]
 
 
 def _add_inline_dependencies(draft: PlanItemDraft, text: str, numbers: _TaskNumberIndex, notes: list[PlanNote]) -> None:
-    """Add the dependencies that an item states as "depends on T002".
+    """Add to ``draft`` the dependencies that its ``text`` states, as in "depends on T002".
 
-    Since "after T002" may be mere prose, it counts only if that item comes earlier.
+    A phrase such as "after T002" may be mere prose, so it counts only if T002 comes earlier in the file.
     """
     item = draft.item
     stated = " , ".join(_EXPLICIT_DEPENDENCY_PATTERN.findall(text))
@@ -263,8 +270,9 @@ def _add_inline_dependencies(draft: PlanItemDraft, text: str, numbers: _TaskNumb
 
 
 def _apply_order_sentences(document: MarkdownDocument, numbers: _TaskNumberIndex) -> Iterator[PlanNote]:
-    """Apply sentences outside of the items, such as "T008 blocks T009", as far as they agree with the order of the
-    file.
+    """Add the dependencies stated by sentences outside of the items, such as "T008 blocks T009".
+
+    Skip a dependency that contradicts the order of the items in the file, and yield a note about the contradiction.
     """
     for line, text in document.iter_prose_lines():
         for found in (each for each in _ORDER_SENTENCE_PATTERN.finditer(text) if each["left"]):

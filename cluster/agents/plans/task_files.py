@@ -31,9 +31,9 @@ _IGNORED_FIELDS = "created updated date author subtasks onstatuschange type"
 
 
 def is_task_file(text: str) -> bool:
-    """Return whether the text describes a single task.
+    """Return whether ``text`` describes a single task rather than a checklist, judging by its front matter.
 
-    A checklist may also have front matter, but not an id together with a status.
+    A checklist may also have front matter, but does not have both an id and a status there.
     """
     keys = find_front_matter_keys(text)
     return {"id", "title"} <= keys and not keys.isdisjoint({"status", "dependencies"})
@@ -46,9 +46,10 @@ def parse_backlog_id(file: str) -> str | None:
 
 
 def read_task_files(name: str, texts: Mapping[str, str], put_away: Mapping[str, ItemState]) -> Plan:
-    """Read these task files as a plan, ordered by their ``ordinal`` and then as given.
+    """Read the task files in ``texts`` as a plan, ordered by their ``ordinal`` field and then as given.
 
-    ``put_away`` holds the files that Backlog.md has moved to the folder for a state. Only their names are needed.
+    ``put_away`` maps each file that Backlog.md has moved to a folder such as ``completed`` to the state of its task.
+    Only the names of those files are read.
     """
     notes, records, drafts = list[PlanNote](), list[PlanRecord](), list[PlanItemDraft]()
     for file, text in texts.items():
@@ -111,8 +112,9 @@ def _read_ordinal(record: PlanRecord) -> float:
 
 
 def _warn_of_fields_in_body(file: str, text: str) -> list[PlanNote]:
-    """Return notes about lines of a file without front matter that seem to state its status, its order, or further
-    tasks.
+    """Return notes about lines of a task file that look like fields or further tasks, but are read as plain text.
+
+    This applies to a file without front matter, whose lines may seem to state a status, a priority or dependencies.
     """
     lines = list(enumerate(text.split("\n"), 1))
     notes = [

@@ -24,9 +24,10 @@ _IGNORED_FIELDS = (
 
 
 def find_task_master_tags(top: PlanRecord) -> dict[str, PlanRecord]:
-    """Return the tags at the top of a file or below ``tags``, with the default tag first.
+    """Return the tags (named task lists) of a Task Master file, with the default tag first.
 
-    The result is empty if the file is not Task Master's.
+    The tags are at the top level of the JSON or below ``tags``. Return an empty dictionary for a file in another
+    format.
     """
     nested = top.fields.get("tags")
     fields = top.fields | (nested.fields if isinstance(nested, PlanRecord) else {})
@@ -36,13 +37,12 @@ def find_task_master_tags(top: PlanRecord) -> dict[str, PlanRecord]:
     return dict(sorted(tags.items(), key=lambda tag: tag[0] != _DEFAULT_TAG))
 
 
-def read_task_master(top: PlanRecord, chosen: str | None = None) -> Plan:
-    """Read all tags of a Task Master file as a plan.
+def read_task_master_plan(top: PlanRecord, chosen: str | None = None) -> Plan:
+    """Read all tags (named task lists) of a Task Master file as a plan.
 
-    If one tag is ``chosen``, the tasks of the others count as deferred.
-
-    A task that was copied to another tag, with its number, title and subtasks, is one task. It has the id of its first
-    tag, whichever is chosen, so that it is not done twice.
+    If ``chosen`` names a tag, the tasks of all other tags count as deferred. A task that appears in several tags with
+    the same number, title and subtasks counts as one task. Its id always comes from the first of those tags, so that
+    the task is not done twice.
     """
     tags = find_task_master_tags(top)
     if chosen is not None and chosen not in tags:
@@ -86,9 +86,10 @@ def _collect_ids_and_titles(task: PlanRecord) -> tuple[tuple[str, str], ...]:
 def _draft_task_and_subtasks(
     task: PlanRecord, tag: str, prefixes: Mapping[str, str], notes: list[PlanNote]
 ) -> Iterator[PlanItemDraft]:
-    """Yield the drafts of a task and its subtasks.
+    """Yield the drafts of a Task Master task and its subtasks.
 
-    In a subtask's dependencies, a plain number refers to a sibling if there is one, and otherwise to a task.
+    In a subtask's dependencies, a plain number refers to the sibling subtask with that number, or else to a top-level
+    task.
     """
 
     def full_id(number: str) -> str:
@@ -119,9 +120,9 @@ def _draft_task_and_subtasks(
 def _build_plan_item(
     task: PlanRecord, item_id: str, after: tuple[str, ...], tag: str, parent: PlanItem | None, notes: list[PlanNote]
 ) -> PlanItem:
-    """Build the item for a task or subtask.
+    """Build the plan item for a Task Master task or subtask.
 
-    A subtask inherits its parent's priority unless it has its own, and is open only while its parent is.
+    A subtask without a priority inherits its parent's priority. A subtask is open only while its parent is open.
     """
     sections = task.format_sections(
         details="Details", acceptanceCriteria="Acceptance criteria", testStrategy="Test strategy"

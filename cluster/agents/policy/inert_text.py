@@ -35,10 +35,11 @@ browser would fetch.
 
 
 def sanitize_for_forge(text: str) -> str:
-    """Remove secrets and control characters from the text, and disable anything that a forge or SWOOSH would act on.
+    """Remove secrets and control characters from ``text``, and disable the keywords, mentions and commands that a forge
+    or SWOOSH would act on.
 
-    The result suits titles and commit messages. Call this last, on whole lines: cutting or joining the result can form
-    a new keyword or command. Calling it twice does no harm.
+    The result suits titles and commit messages. Call this function last, on whole lines, because cutting or joining the
+    result can form a new keyword or command. Calling it twice does no harm.
     """
     return _FORGE_TRIGGER_PATTERN.sub(
         rf"\g<0>{ZERO_WIDTH_SPACE}", SecretScrubber().scrub(text.replace(ZERO_WIDTH_SPACE, ""))
@@ -46,17 +47,17 @@ def sanitize_for_forge(text: str) -> str:
 
 
 def sanitize_forge_markdown(text: str) -> str:
-    """Sanitize a comment or a description like ``sanitize_for_forge``.
+    """Make the Markdown of a comment or a description safe to post at a forge.
 
-    Keep emphasis, code and links, but make HTML and images show as text.
+    Apply ``sanitize_for_forge``, and make HTML and images show as plain text. Keep emphasis, code and links.
     """
     return _HTML_OR_IMAGE_PATTERN.sub(rf"\g<0>{ZERO_WIDTH_SPACE}", sanitize_for_forge(text))
 
 
 def format_safe_block_quote(text: str) -> str:
-    """Format somebody else's Markdown as a sanitized block quote.
+    """Format untrusted Markdown as a block quote that is safe to post at a forge.
 
-    A list or code block that it leaves open ends with the quote.
+    A list or code block that ``text`` leaves open ends with the quote.
     """
     return "\n".join(f"> {line}".rstrip() for line in sanitize_forge_markdown(text).strip().split("\n"))
 

@@ -1,8 +1,9 @@
 """Defines notices, with which a driver tells the user something that the board does not show.
 
-Each driver keeps a list of its current notices. `swoosh up` stores them with its record, and every view shows them. A
-new kind needs a member of ``NoticeKind`` and, if it needs a person, an entry in ``HEADINGS_BY_NOTICE_KIND``. Mergers
-record their warnings in the log instead, since they concern every machine; see merging/problems.py.
+Each driver keeps a list of its current notices. `swoosh up` stores them with the record of its run, and every view
+shows them. A new kind of notice needs a member of ``NoticeKind`` and, if it needs a person, an entry in
+``HEADINGS_BY_NOTICE_KIND``. Mergers record their warnings in the log instead, since those concern every machine; see
+merging/problems.py.
 """
 
 from __future__ import annotations
@@ -13,7 +14,10 @@ from typing import NamedTuple
 import msgspec
 
 NOTICE_GRACE_PERIOD_MS = 60_000
-"""Drivers retry by themselves. A problem that has lasted less than this may be just a brief outage of a server."""
+"""Some notices appear under "Needs you" only after their problem has lasted this many milliseconds.
+
+Drivers retry by themselves, and a shorter problem may be just a brief outage of a server.
+"""
 
 
 class NoticeKind(StrEnum):
@@ -26,7 +30,7 @@ class NoticeKind(StrEnum):
     NOTIFICATIONS = "notifications"
     """A notification was not sent."""
     UNCOMMITTED = "uncommitted"
-    """Tasks name files that agents do not see."""
+    """Tasks refer to uncommitted files, which agents do not see."""
 
 
 class NoticeHeading(NamedTuple):
@@ -44,7 +48,10 @@ HEADINGS_BY_NOTICE_KIND: dict[str, NoticeHeading] = {
     NoticeKind.ISSUES: NoticeHeading("Issues", "Issues are not followed", after_ms=NOTICE_GRACE_PERIOD_MS),
     NoticeKind.MACHINE: NoticeHeading("This machine", "This machine lacks resources"),
 }
-"""These kinds of notices last until a person acts. The report lists all others as warnings."""
+"""Maps each kind of notice that needs a person to its heading under "Needs you".
+
+The run's report lists all other kinds as warnings.
+"""
 
 
 class UserNotice(msgspec.Struct, frozen=True):
@@ -69,5 +76,5 @@ class UserNotice(msgspec.Struct, frozen=True):
 
     @property
     def key(self) -> tuple[str, str | None, str | None]:
-        """The key identifies the notice's cause, and stays the same if the wording changes."""
+        """This key identifies the cause of the notice, and stays the same if the notice's wording changes."""
         return self.kind, self.about, self.task

@@ -1,4 +1,6 @@
-"""Matches paths against patterns as in .gitignore: for protected paths, and for files that the gate knows by name."""
+"""Matches paths against patterns as in .gitignore, for protected paths and for files that the submission gate knows
+by name.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +12,11 @@ _GLOB_TOKEN_PATTERN = re.compile(r"(?<![^/])\*\*(?:/|\Z)|\*+|\\.|\[[!^]?+.[^\]]*
 
 
 def matches_path_patterns(patterns: Sequence[str], path: str) -> bool:
-    """Return whether the patterns match this file or a folder above it.
+    """Return whether the gitignore-style ``patterns`` match ``path`` or a folder above it.
 
-    The last matching pattern decides, and one that begins with ``!`` makes an exception. Unlike in git, an exception
-    also works inside a folder that an earlier pattern matches, and ``name/`` also matches a link or submodule of that
-    name.
+    The last matching pattern decides, and a pattern that begins with ``!`` makes an exception. Unlike in git, an
+    exception also works inside a folder that an earlier pattern matches, and ``name/`` also matches a link or submodule
+    of that name.
     """
     for pattern in reversed(patterns):
         if _compile_path_pattern(pattern.removeprefix("!")).search(path):
@@ -23,7 +25,7 @@ def matches_path_patterns(patterns: Sequence[str], path: str) -> bool:
 
 
 def build_exact_path_pattern(path: str) -> str:
-    """Build a pattern that matches exactly this file or folder."""
+    """Build a gitignore-style pattern that matches exactly the file or folder at ``path``."""
     return "/" + re.sub(r"[\\*?\[]", r"\\\g<0>", path)
 
 

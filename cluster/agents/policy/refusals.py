@@ -1,4 +1,4 @@
-"""Explains to the user why the cluster did not accept a step about tasks."""
+"""Explains to the user why the cluster did not accept a proposed change to the task board."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def is_chart_too_old(outcome: Outcome) -> bool:
 
 
 def explain_unaccepted_step(outcome: Refused | Unknown) -> str:
-    """Explain why a step about tasks was not accepted, and what to do."""
+    """Explain to the user why the cluster did not accept a proposed change to the task board, and what to do next."""
     if is_chart_too_old(outcome):
         return (
             "this cluster's statechart is too old for that; an admin must upgrade all nodes and then run: "

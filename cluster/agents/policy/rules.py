@@ -16,9 +16,9 @@ WORKERS, WORKERS_PER_REVIEWER = 3, 4
 ATTEMPT_SECONDS, CHECK_SECONDS = 3_600.0, 1_800.0
 """How long an attempt and a check may take by default."""
 NOTIFY_URLS_VARIABLE = "SWOOSH_NOTIFY"
-"""This environment variable holds the URLs for notifications.
+"""This environment variable holds the URLs to which notifications are sent.
 
-They contain secrets, so no agent and no check inherits it.
+The URLs contain secrets, so no agent and no check inherits the variable.
 """
 APPROVALS_LOWERED_REASON = "fewer approvals are needed now"
 """`swoosh up` gives this reason when it approves waiting submissions after the required number of approvals was
@@ -28,11 +28,10 @@ lowered.
 
 @dataclass(frozen=True, slots=True)
 class RuleOptions:
-    """Holds the rules that the user has given as options.
+    """Holds the board's rules as the user has given them in command line options.
 
-    None keeps the board's value, and an empty value removes a rule.
-
-    ``follow_ups`` differs, since 0 is a valid limit: None removes that limit, and unset keeps it.
+    None keeps the board's current value, and an empty value removes a rule. For ``follow_ups``, 0 is a valid limit, so
+    None removes the limit and ``UNSET`` keeps the current value.
     """
 
     base: str | None = None
@@ -82,9 +81,9 @@ def _normalize_folder_path(path: str) -> str:
 
 
 def is_inside_repository(path: str) -> bool:
-    """Return whether the path is a folder inside the repository and outside ``.git``.
+    """Return whether ``path`` lies inside the repository and outside ``.git``.
 
-    The statechart refuses any other folder as a cache.
+    The statechart accepts only such a path as a cache folder.
     """
     return not {"", ".", "..", ".git"} & set(_normalize_folder_path(path).lower().split("/"))
 
@@ -97,10 +96,10 @@ def compute_reviewer_count(workers: int, approvals: int) -> int:
 
 
 def find_sufficiently_approved_tasks(board: BoardSnapshot, approvals: int, revoked: Collection[str] = ()) -> list[str]:
-    """List the waiting submissions that have enough approvals, now that only this many are needed.
+    """List the tasks in review whose submissions already have at least ``approvals`` approvals.
 
-    The approval of a revoked key does not count. A held submission is never listed, because a person must look at it.
-    Neither is one in a council, which counts the approvals in REVERB.
+    Approvals by the ``revoked`` keys do not count. A submission that is held for a person is never listed. If the board
+    has a council, the list is empty, because a council counts approvals itself in its phase REVERB.
     """
     if board.council:
         return []

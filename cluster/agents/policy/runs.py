@@ -1,4 +1,7 @@
-"""Describes one run of an agent's command. Adapters fill it in; attempts/outcomes.py decides what it means."""
+"""Describes one run of an agent's command.
+
+The adapters report these values, and attempts/outcomes.py decides what they mean for the task.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +16,10 @@ class CommandEndCause(Enum):
 
     EXITED = auto()
     SIGNAL = auto()
-    """A signal that SWOOSH did not send has ended it."""
+    """The command was ended by a signal that SWOOSH did not send."""
     TIMEOUT = auto()
     SILENCE = auto()
-    """It printed nothing for too long, and was stopped."""
+    """The command was stopped because it printed nothing for too long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +38,7 @@ class CommandExit:
         return self.stop is CommandEndCause.EXITED and self.code == 0
 
     def __str__(self) -> str:
-        """Describe the exit as the rest of a sentence that begins with "it"."""
+        """Describe how the command ended as a phrase without a subject, such as "ended with exit code 1"."""
         took = f"{self.seconds / 60:.0f} minutes" if self.seconds >= 120 else f"{self.seconds:.0f} seconds"
         match self.stop:
             case CommandEndCause.EXITED:

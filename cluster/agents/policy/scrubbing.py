@@ -1,7 +1,8 @@
 """Removes secrets and control characters from the messages and output of agents.
 
-A secret is recognized by its form, or by its value if SWOOSH knows that. One that an agent has encoded, or that has no
-known form and comes from a file, stays. So a transcript is shown only to those who may read the repository.
+A secret is recognized by its form, or by its value if SWOOSH knows the value. A secret is missed if an agent has
+encoded it, or if it comes from a file and has no known form. So a transcript is shown only to people who may read the
+repository.
 """
 
 from __future__ import annotations
@@ -14,15 +15,19 @@ from cluster.shhh.scanner import REDACTED_PLACEHOLDER
 from swoosh.text import replace_unprintable
 
 SECRET_VALUE_CHARS_MIN = 8
-"""A shorter value of a variable is treated as a setting, such as ``true``, because it would also match ordinary
-words.
+"""A value must have at least this many characters to be redacted as a secret.
+
+A shorter value of an environment variable is treated as a setting, such as ``true``, because it would also match
+ordinary words.
 """
 _PRECEDING_CONTEXT_CHARS = 200
 SECRET_NAME_PATTERN = (
     r"(?:TOKEN|SECRET|PASSW(?:OR)?D|PASSPHRASE|CREDENTIALS?|APIKEY|(?<![A-Z])(?:KEY|PASS|PAT|AUTH))(?![A-Z])"
 )
 _VALUE_TERMINATOR_CHARS = r"\s;&|$`<>"
-"""These characters end a secret's value, because another command may follow them, and that must stay visible."""
+"""These characters end the value of a secret in a command line, because another shell command may follow them,
+which must not be redacted.
+"""
 _BASE64_CHAR_PATTERN = "[A-Za-z0-9+/=]"
 _MIXED_CASE_LOOKAHEAD = r"(?=[a-z0-9+/]{0,76}+[A-Z])(?=[A-Z0-9+/]{0,76}+[a-z])"
 _END_OF_LINE_LOOKAHEAD = r"""(?=$|\\[nr]|["'])"""
@@ -40,19 +45,22 @@ _EXTRA_SECRET_PATTERNS = tuple(
         rf"""({SECRET_NAME_PATTERN}=["']?)(?![$/~`\[{{(<]|[\w.]+[(\[])[^"'{_VALUE_TERMINATOR_CHARS}]{{{SECRET_VALUE_CHARS_MIN},}}+""",
     )
 )
-"""These patterns match secrets that the log's scanner misses.
+"""These patterns match secrets that the replicated log's secret scanner misses.
 
-The first group stays, and the rest of a match is replaced.
+The first group of a match is kept, and the rest of the match is redacted.
 """
 _BACKSLASH_ESCAPE_PATTERN = re.compile(r"\\[nrt]")
 _UNFINISHED_WORD_PATTERN = re.compile(r"(?<!\S)(?![^\W\d_]{1,20}[.!?…]\Z)\S++\Z")
-"""This matches the last word of a text, unless it is an ordinary word that ends a sentence."""
+"""Matches the last word of a streamed text, which may be the incomplete start of a secret.
+
+An ordinary word that ends a sentence does not match.
+"""
 
 
 class SecretScrubber:
-    """Removes secrets of known forms, and the given ``values``, from text.
+    """Redacts secrets in text, recognizing them by known formats and by the literal ``values`` that it is given.
 
-    Each line of a value is searched for separately.
+    Each line of a multi-line value is searched for separately.
     """
 
     def __init__(self, values: Iterable[str] = ()) -> None:
@@ -62,7 +70,7 @@ class SecretScrubber:
         )
 
     def scrub(self, text: str) -> str:
-        """Return the text as a terminal would show it, with ``[REDACTED]`` in place of each secret."""
+        """Return ``text`` as a terminal would show it, with ``[REDACTED]`` in place of each secret."""
         marked = text.replace("\0", "") + "|"  # the mark keeps the spaces at the end of a fragment
         text = strip_terminal_effects(marked).removesuffix("|")
         for value in self._values:
@@ -78,15 +86,20 @@ class SecretScrubber:
         return "\n".join(line if line.isprintable() else replace_unprintable(line) for line in lines)
 
     def scrub_continuation(self, before: str, text: str) -> str:
-        """Scrub a text that continues the scrubbed text ``before``, which may end with the name of a secret."""
+        """Redact the secrets in ``text``, the next piece of a stream.
+
+        ``before`` is the already redacted text that precedes it. It serves as context, since it may end with the name
+        of a secret whose value is in ``text``.
+        """
         before = before[-_PRECEDING_CONTEXT_CHARS:]
         both = self.scrub(before + text)
         same = next((at for at, (old, new) in enumerate(zip(before, both, strict=False)) if old != new), len(before))
         return both[same:]
 
     def measure_scrubbable_prefix(self, text: str) -> int:
-        """Return how many characters of an unfinished text can be scrubbed now. The rest may be the start of a
-        secret.
+        """Return how many leading characters of the incomplete ``text`` can be redacted and shown now.
+
+        The remaining characters may be the start of a secret, so they must wait for more text.
         """
         length = word.start() if (word := _UNFINISHED_WORD_PATTERN.search(text)) else len(text)
         for value in self._values:

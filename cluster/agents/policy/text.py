@@ -18,7 +18,7 @@ from swoosh.text import replace_unprintable
 LINES, CHARS = 12, 1_000
 SHORT_LINE_CHARS_MAX = 160
 SHORT_COMMIT_DIGITS = 10
-"""This many digits of a commit hash are enough to identify it."""
+"""A commit hash is shortened to this many digits in messages, which is enough to identify the commit."""
 _TERMINAL_ESCAPE_PATTERN = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[@-Z\\-_])")
 """This matches the escape sequences for colours, cursor movements and window titles (ECMA-48)."""
 
@@ -39,9 +39,9 @@ def strip_terminal_effects(text: str) -> str:
 
 
 def sanitize_text(text: str) -> str:
-    """Return the text as a terminal would show it, without blank lines, control characters and secrets.
+    """Return ``text`` as a terminal would show it, without blank lines, control characters and secrets.
 
-    The log accepts the result.
+    The result is safe to write to the replicated log.
     """
     shown = strip_terminal_effects(text).split("\n")
     return get_secret_scanner().redact_text(
@@ -60,7 +60,9 @@ def sanitize_head(text: str, chars: int = CHARS) -> str:
 
 
 def to_one_line(text: str) -> str:
-    """Remove line ends and control characters from the text, so that it cannot pass for a line of ours."""
+    """Collapse ``text`` to one line without control characters, so that untrusted text cannot imitate a line of
+    SWOOSH's own output.
+    """
     if text.isprintable():  # nearly all text is, and a large board has thousands of lines
         return " ".join(text.split())
     return replace_unprintable(" ".join(_TERMINAL_ESCAPE_PATTERN.sub("", text).split()))
@@ -84,9 +86,9 @@ def format_path_list(paths: Sequence[str], most: int = 10) -> str:
 
 
 def format_as_quotation(text: str, chars: int | None = None) -> str:
-    """Put a quote mark before each line of the text, whatever its line ends are.
+    """Quote ``text`` by putting ``>`` before each line, whatever line endings the text uses.
 
-    With ``chars``, truncate the text first.
+    If ``chars`` is given, first truncate the text to that many characters.
     """
     cut = text if chars is None or len(text) <= chars else f"{text[:chars]}…"
     return "\n".join(f"> {replace_unprintable(line)}".rstrip() for line in cut.splitlines() or [""])

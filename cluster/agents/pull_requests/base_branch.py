@@ -1,7 +1,8 @@
-"""Reads the base branch, and keeps the target at it, in a project whose forge merges.
+"""Reads the base branch, and keeps the target branch at the same commit, in a project that delivers pull requests.
 
-Agents then begin on the base branch itself. The target still follows it, for agents of earlier releases and for the day
-on which the rule is removed. That needs no check, and nothing waits for it.
+In such a project, agents begin their work on the base branch itself. The target branch still follows the base branch,
+for agents of earlier releases and in case the project stops using pull requests. Moving the target branch needs no
+check, and nothing waits for the move.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _LISTED_TASKS_MAX = 10
 
 
 class BaseBranchTracker:
-    """Reads the base branch on the remote for one helper, and keeps the target at it."""
+    """Reads the base branch from the remote for one merger, and keeps the target branch at the same commit."""
 
     def __init__(self, board: Board, repository: MergeRepository, warnings: MergerWarnings) -> None:
         self._board, self._repository, self._warnings = board, repository, warnings
@@ -31,11 +32,12 @@ class BaseBranchTracker:
         """The branches when the target could not follow."""
 
     async def sync(self) -> TargetBranchState:
-        """Move the project's own target to the base branch, and return that branch as the target of pull requests.
+        """Move the project's target branch to the tip of the base branch, and return the state of the base branch, into
+        which pull requests are merged.
 
         Raises:
-            RepositoryError: there is no such branch, or the remote does not answer.
-            Unavailable: no node answered in time.
+            RepositoryError: The base branch does not exist, or the remote does not respond.
+            Unavailable: No node responded in time.
         """
         board, queue = await self._board.read_with_queue()
         rules, branch = board.rules, board.rules.target or DEFAULT_TARGET_BRANCH
@@ -80,9 +82,10 @@ class BaseBranchTracker:
             await self._board.target_moved(target.branch, tip, previous=queue.commit, resets=queue.resets)
 
     async def _may_move_target(self, target: TargetBranchState, queue: MergeQueue) -> bool:
-        """Return whether the target has no work of its own, and warn if it has.
+        """Return whether the target branch can be moved to the base branch without losing work, and record a warning if
+        it cannot.
 
-        It may have commits that the base branch has dropped.
+        Commits that the target branch has only because the base branch has since dropped them do not count as work.
         """
         if not target.tip:
             return True
@@ -102,17 +105,22 @@ class BaseBranchTracker:
 async def contains_delivered_change(
     repository: MergeRepository, base: TargetBranchState, name: str, task: BoardTask
 ) -> bool:
-    """Return whether ``base`` has all of a task's delivered change. An empty change never counts."""
+    """Return whether the base branch ``base`` contains the whole change of the task's pull request.
+
+    Return False if that change is empty.
+    """
     work = get_delivered_work(name, task)
     if not await repository.fetch_if_missing(work.head, task_branch(name)):
         return False
     change = await find_delivered_change(repository, work, base.tip)
     if change.before is None or (work.base and not await repository.changed_files(change.before, change.after)):
         return False
-    return await contains_change(repository, base.tip, change, base.rules)
+    return await commit_contains_change(repository, base.tip, change, base.rules)
 
 
-async def contains_change(repository: MergeRepository, commit: str, change: CommitChange, rules: TaskRules) -> bool:
-    """Return whether a commit has all of a change, so that applying the change again does nothing."""
+async def commit_contains_change(
+    repository: MergeRepository, commit: str, change: CommitChange, rules: TaskRules
+) -> bool:
+    """Return whether ``commit`` already contains all of ``change``, so that applying the change to it has no effect."""
     again = await repository.apply(commit, change, rules, runs_tools=False)
     return not isinstance(again, MergeConflict) and again.tree == await repository.tree(commit)

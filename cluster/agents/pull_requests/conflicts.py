@@ -1,7 +1,7 @@
-"""Finds the open pull requests that conflict with the base branch, or whose changes it has already.
+"""Finds the open pull requests that conflict with the base branch, or whose changes the base branch already has.
 
-A request is merged on trial once, and again only when the base branch has changed one of its files. So a move of that
-branch costs one git process, however many requests are open.
+A pull request is merged on trial once, and again only when the base branch has changed one of the pull request's files.
+So a new commit on the base branch costs one git process, however many pull requests are open.
 """
 
 from __future__ import annotations
@@ -20,8 +20,9 @@ from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, Dependency, PullState
 
 EMPTY_PULL_GRACE_SECONDS = 55.0
-"""An open pull request counts as empty only after it has changed nothing for this long, because a forge moves the
-base branch before it reports a merge.
+"""An open pull request counts as empty only after the base branch has had all its changes for this many seconds.
+
+The wait is needed because a forge moves the base branch before it reports a merge.
 """
 
 
@@ -37,7 +38,9 @@ class PullConflictDetector:
         """For each task whose open request would change nothing: its last pushed commit, and since when."""
 
     async def invalidate_for_new_base(self, target: TargetBranchState) -> None:
-        """Forget the results that may not hold for this commit of the base branch."""
+        """Forget the cached trial merges of pull requests that the base branch's new tip, ``target.tip``, may have
+        made invalid.
+        """
         if self._fitting and self._tip and self._tip != target.tip:
             changed = frozenset(await self._repository.changed_files(self._tip, target.tip))
             touched = changed | _collect_parent_folders(changed)
@@ -74,8 +77,10 @@ class PullConflictDetector:
         return False
 
     def is_pull_empty(self, name: str, task: BoardTask) -> bool:
-        """Return whether ``has_conflict`` has found for long enough that the base branch already has all changes of
-        the open pull request.
+        """Return whether the base branch has had all changes of the task's open pull request for at least
+        ``EMPTY_PULL_GRACE_SECONDS``.
+
+        The answer relies on earlier calls of ``has_conflict``.
         """
         if not (task.is_delivered and task.pull_request and name in self._empty):
             return False
@@ -86,8 +91,8 @@ class PullConflictDetector:
         )
 
     async def may_be_merged_via_dependent(self, snapshot: QueueSnapshot, name: str) -> bool:
-        """Return whether the forge has merged a later pull request that includes this task's work, and the log does
-        not record that yet.
+        """Return whether the forge has merged the pull request of a dependent task that includes the work of the
+        task ``name``, although the log does not record that merge yet.
         """
         included = Dependency(name, snapshot.waiting[name].commit)
         for task in snapshot.board.tasks.values():
@@ -100,7 +105,10 @@ class PullConflictDetector:
     async def _list_merged_files(
         self, target: TargetBranchState, merged: TrialMerge | MergeConflict | None
     ) -> frozenset[str]:
-        """Return the files that a trial merge changes, or none if it has failed."""
+        """Return the files that the trial merge ``merged`` changes in the base branch.
+
+        Return an empty set if the merge has failed.
+        """
         if not isinstance(merged, TrialMerge):
             return frozenset()
         return frozenset(await self._repository.changed_files(target.tip, merged.commit))
@@ -108,9 +116,10 @@ class PullConflictDetector:
     async def _merge_like_forge(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, commit: str
     ) -> TrialMerge | MergeConflict | None:
-        """Try the merge as a forge would, which treats concurrent changelog entries as a conflict.
+        """Merge ``commit`` into the base branch on trial as a forge would, treating concurrent changelog entries as a
+        conflict.
 
-        Return None if the commit is missing.
+        Return None if the commit cannot be fetched.
         """
         if not await self._repository.fetch_if_missing(commit, task_branch(name)):
             return None
@@ -118,7 +127,9 @@ class PullConflictDetector:
         return MergeConflict(merged.resolved) if isinstance(merged, TrialMerge) and merged.resolved else merged
 
     async def _fetch_open_pull_head(self, number: int, target: TargetBranchState) -> str | None:
-        """Return the newest commit of a pull request if it is still open for the base branch, and otherwise None."""
+        """Return the newest commit of pull request ``number`` if the pull request is still open and targets the
+        base branch. Otherwise return None.
+        """
         with suppress(NotFound):
             pull = await self._forge.pull(number)
             return pull.head if (pull.state, pull.base) == (PullState.OPEN, target.rules.base) else None
@@ -126,5 +137,8 @@ class PullConflictDetector:
 
 
 def _collect_parent_folders(files: Iterable[str]) -> set[str]:
-    """Collect the folders that contain these files. A file conflicts with a folder of the same name."""
+    """Collect all folders that contain ``files``.
+
+    They matter because a file conflicts in a merge with a folder of the same name.
+    """
     return {path[:at] for path in files for at, character in enumerate(path) if character == "/"}

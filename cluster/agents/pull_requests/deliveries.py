@@ -1,9 +1,10 @@
-"""Delivers accepted submissions as pull requests, where a forge decides what is merged.
+"""Delivers accepted submissions as pull requests, in a project whose forge decides what is merged.
 
-Each submission is applied to the base branch and its unmerged dependencies, and checked there. Then the task's branch
-gets it, the request is opened or brought up to date, and last the log records that. The same steps rebuild a request
-whose dependencies have changed. Each can be repeated, so a helper may be killed between any two, and several may run.
-policy/delivery.py decides, and watcher.py follows the request from there.
+Each submission is applied to the base branch and its unmerged dependencies, and checked there. Then it is pushed to the
+task's branch, the pull request is opened or updated, and finally the delivery is recorded in the log. The same steps
+rebuild a pull request whose dependencies have changed. Each step can be repeated, so a merger may be killed between any
+two steps, and several mergers may run. policy/delivery.py makes the decisions, and watcher.py follows the pull request
+after its delivery.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable, NotFound
-from cluster.agents.forges.policy.comments import add_marker, parse_marker
+from cluster.agents.forges.policy.comments import add_comment_marker, parse_comment_marker
 from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
 from cluster.agents.git.remote import AccessRefused, ContentRefused
@@ -28,7 +29,7 @@ from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.merging.problems import MergerProblem, build_push_refused_warning, build_submission_warning
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.tasks.unmerged_dependencies import get_recorded_dependencies, list_unmerged_dependencies
-from cluster.agents.pull_requests.authors import close_with_notice, is_from_stranger
+from cluster.agents.pull_requests.authors import close_pull_with_notice, is_pull_from_stranger
 from cluster.agents.pull_requests.conflicts import PullConflictDetector
 from cluster.agents.pull_requests.failure_reasons import build_conflict_report, find_dropped_base_conflict
 from cluster.agents.pull_requests.forge_merges import find_unrecorded_delivery
@@ -43,15 +44,23 @@ from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, Check, Dependency, MergeWarning, PullContent, PullState
 
 DELIVERY_RETRY_SECONDS = 55.0
-"""A failed delivery is retried after this long. A merger's next poll of the remote comes just after that."""
+"""After an error, opening or updating a pull request is retried after this many seconds.
+
+The value is just below the interval at which a merger polls the remote.
+"""
 OTHER_MACHINE_WAIT_SECONDS = 15
-"""For this long, a delivery is left to the machine whose check of it passed first."""
+"""If another machine has run the passing check of a submission, this merger waits this many seconds to let that
+machine open the pull request.
+"""
 _OPEN_PULL_WARNING_CODES = (MergerProblem.NOT_REBUILT, MergerProblem.REBUILD_REFUSED, MergerProblem.DEPENDENCY_UNMERGED)
 
 
 @dataclass(frozen=True, slots=True)
 class _DeliveryJob:
-    """Describes one delivery: the task ``name`` as ``snapshot`` has it, and the base branch that it goes to."""
+    """Describes the job of opening or updating the pull request of the task ``name``.
+
+    ``snapshot`` is the board on which the job is based, and ``target`` is the base branch of the pull request.
+    """
 
     snapshot: QueueSnapshot
     target: TargetBranchState
@@ -67,14 +76,17 @@ class _DeliveryJob:
 
     @property
     def inputs(self) -> Hashable:
-        """Return all the data on the board that the delivery's result depends on."""
+        """This is a hashable value with all the data on the board that determines the content of the task's pull
+        request.
+        """
         return self.task.commit, self.task.pull_request, self.dependencies, self.snapshot.rules
 
 
 @dataclass(frozen=True, slots=True)
 class _PostponedDelivery:
-    """Describes a delivery that is not retried before ``until``, unless its ``inputs`` or its ``base`` commit
-    change.
+    """Describes a postponed attempt to open or update a pull request.
+
+    It is not retried before ``until``, unless the job's ``inputs`` or the ``base`` commit change.
     """
 
     why: MergeWarning
@@ -84,7 +96,9 @@ class _PostponedDelivery:
 
 
 class PullDeliverer:
-    """Opens and updates pull requests for one helper. Its cached state only saves requests to the forge."""
+    """Opens and updates pull requests for one merger. It keeps state only as a cache that saves requests to the
+    forge.
+    """
 
     def __init__(
         self,
@@ -115,7 +129,9 @@ class PullDeliverer:
         return any(delivery.is_delivery_due(name, snapshot.board.tasks) for name in snapshot.waiting)
 
     async def advance(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
-        """Rebuild an outdated pull request, or else deliver the next submission."""
+        """Take the next step with the waiting submissions: rebuild an outdated pull request, or else open a pull
+        request for the next submission.
+        """
         waiting = snapshot.waiting
         self._examined = {name: each for name, each in self._examined.items() if name in waiting}
         self._postponed = {name: each for name, each in self._postponed.items() if name in waiting}
@@ -138,8 +154,9 @@ class PullDeliverer:
         return PassOutcome.NOTHING
 
     async def _advance_job(self, job: _DeliveryJob) -> PassOutcome:
-        """Advance one delivery, and postpone it after an error, so that one task's problem does not hold up the
-        others.
+        """Open, update or finish the pull request of ``job``, as needed.
+
+        After an error, postpone the job, so that one task's problem does not hold up the other tasks.
         """
         name, now = job.name, self._clock.monotonic()
         earlier = self._postponed.get(name)
@@ -147,7 +164,7 @@ class PullDeliverer:
             return PassOutcome.NOTHING
         try:
             progress = (
-                await self._check_and_deliver(job)
+                await self._check_and_publish_pull(job)
                 if await self._is_delivery_due(job)
                 else await self._finish_if_pull_empty(job)
             )
@@ -168,10 +185,10 @@ class PullDeliverer:
         return progress
 
     async def _is_delivery_due(self, job: _DeliveryJob) -> bool:
-        """Return whether the task must be delivered or its pull request rebuilt.
+        """Return whether the task's pull request must be opened or rebuilt now.
 
-        A conflict in a pull request with dependencies may be theirs, so it is rebuilt only after they have been dealt
-        with.
+        If a pull request includes unmerged dependencies, a conflict with the base branch may come from those
+        dependencies. So such a conflict causes no rebuild until the dependencies have been dealt with.
         """
         if delivery.is_delivery_due(job.name, job.snapshot.board.tasks):
             return True
@@ -199,14 +216,14 @@ class PullDeliverer:
 
     # --- up to the check ----------------------------------------------------------------------------------------------
 
-    async def _check_and_deliver(self, job: _DeliveryJob) -> PassOutcome:
+    async def _check_and_publish_pull(self, job: _DeliveryJob) -> PassOutcome:
         name, task = job.name, job.task
         if not (task.is_delivered or await self._repository.fetch_if_missing(task.commit, task.branch)):
             raise RepositoryError(f"{self._repository.location} lacks its commit {task.commit}")
-        target, branch = await self._trials.read_branches(job.snapshot, job.target, name)
+        target, branch = await self._trials.read_base_and_task_branch(job.snapshot, job.target, name)
         job = replace(job, target=target)
         if name not in self._examined or self._examined[name][0] != job.inputs:
-            if isinstance(pull := await self._examine_before_check(job), PassOutcome):
+            if isinstance(pull := await self._settle_job_or_find_open_pull(job), PassOutcome):
                 return pull
             self._examined[name] = job.inputs, pull is not None
         has_request = self._examined[name][1]
@@ -237,10 +254,11 @@ class PullDeliverer:
                 return PassOutcome.CHANGED
         return await self._publish_pull(job, trial, check, has_request=has_request)
 
-    async def _examine_before_check(self, job: _DeliveryJob) -> ForgePull | PassOutcome | None:
-        """Handle a submission that needs no check or cannot be delivered.
+    async def _settle_job_or_find_open_pull(self, job: _DeliveryJob) -> ForgePull | PassOutcome | None:
+        """Deal with a submission that needs no check, because its pull request already has it or because it cannot be
+        delivered, and return the outcome of the pass.
 
-        For any other, return the result of ``_find_open_pull``.
+        For any other submission, return the task's open pull request, or None if it needs a new pull request.
         """
         name, task = job.name, job.task
         if isinstance(pull := await self._find_open_pull(job), PassOutcome) or task.is_delivered:
@@ -257,8 +275,9 @@ class PullDeliverer:
         return pull
 
     async def _find_open_pull(self, job: _DeliveryJob) -> ForgePull | PassOutcome | None:
-        """Return the open pull request for a task's submission, None if it needs a new one, or the outcome of this
-        pass if it gets none now.
+        """Return the open pull request for the task's submission, or None if a new pull request must be opened.
+
+        If the task cannot get a pull request now, return the outcome of the merger's pass instead.
         """
         task = job.task
         if record := task.open_pull_request:
@@ -269,8 +288,8 @@ class PullDeliverer:
         found = await self._forge.find_pull(task_branch(job.name), job.target.rules.base)
         if found is None or found.is_from_fork:
             return None
-        if await is_from_stranger(self._forge, found):
-            await close_with_notice(self._forge, found, description.build_stranger_notice())
+        if await is_pull_from_stranger(self._forge, found):
+            await close_pull_with_notice(self._forge, found, description.build_stranger_notice())
             return None
         if found.state == PullState.OPEN:
             return found
@@ -305,9 +324,10 @@ class PullDeliverer:
     async def _publish_pull(
         self, job: _DeliveryJob, trial: DeliveryTrial, check: Check, *, has_request: bool
     ) -> PassOutcome:
-        """Push the checked commits, open or update the pull request, and record it.
+        """Push the checked commits to the task's branch, open or update its pull request, and record the delivery on
+        the board.
 
-        The branch was read before the board is, so a slow helper never replaces a later submission.
+        The board is read again after the branch was read, so a slow merger never overwrites a later submission.
         """
         name, task, dependencies = job.name, job.task, job.dependencies
         if await self._refresh_job(job) is None:
@@ -356,9 +376,9 @@ class PullDeliverer:
     async def _push_task_branch(
         self, job: _DeliveryJob, trial: DeliveryTrial, commit: str, pull: ForgePull | None
     ) -> bool:
-        """Move the task's branch, unless somebody else has moved it.
+        """Push ``commit`` to the task's branch. Return False if somebody else has moved the branch meanwhile.
 
-        First save any work that it would lose on a branch of its own.
+        If the push would discard commits, first save them on a separate branch.
         """
         name, repository, old = job.name, self._repository, trial.branch.tip or ""
         if commit == old:
@@ -375,15 +395,15 @@ class PullDeliverer:
         if pull and rewrite and rewrite.folded:
             with suppress(Forbidden):
                 notice = description.build_folded_commits_notice(rewrite.folded, kept_branch(name, old))
-                await self._forge.comment_on_pull(pull.number, add_marker(*notice))
+                await self._forge.comment_on_pull(pull.number, add_comment_marker(*notice))
         return True
 
     async def _update_pull(self, job: _DeliveryJob, number: int, part: str) -> bool:
-        """Describe the new commits in the pull request, and end its draft status if nothing has to be merged first any
-        more.
+        """Write ``part`` into the description of pull request ``number``, and end its draft status if it no longer has
+        unmerged dependencies.
 
-        Return False if another helper is doing that, or if the pull request was closed or merged, perhaps just before
-        the push.
+        Return False if another merger is updating the pull request, or if the pull request was closed or merged,
+        perhaps just before the push.
         """
         task, pull = job.task, await self._forge.pull(number)
         if pull.state != PullState.OPEN:
@@ -401,10 +421,16 @@ class PullDeliverer:
             notice = description.build_update_notice(task)
             with suppress(Forbidden):  # a token for an earlier release needed no right to comment
                 comments = (await self._forge.read_pull_conversation(number)).comments
-                if not any([await self._forge.has_rights(x.by) for x in comments if parse_marker(x) == notice.marker]):
+                if not any(
+                    [
+                        await self._forge.has_write_access(x.by)
+                        for x in comments
+                        if parse_comment_marker(x) == notice.marker
+                    ]
+                ):
                     if not await self._pulls.claim_comment(job.name, task, notice.marker):
                         return False
-                    await self._forge.comment_on_pull(number, add_marker(*notice))
+                    await self._forge.comment_on_pull(number, add_comment_marker(*notice))
         return True
 
     async def _record_delivery(self, job: _DeliveryJob, pull: ForgePull, record: RecordDelivery) -> PassOutcome:
@@ -418,6 +444,9 @@ class PullDeliverer:
         return PassOutcome.CHANGED
 
     async def _refresh_job(self, job: _DeliveryJob) -> _DeliveryJob | None:
-        """Return the job with the current board, or None if its inputs have changed."""
+        """Read the board again, and return ``job`` with the new snapshot.
+
+        Return None if the job's inputs on the board have changed.
+        """
         now = replace(job, snapshot=await self._log.read())
         return now if job.name in now.snapshot.waiting and now.inputs == job.inputs else None

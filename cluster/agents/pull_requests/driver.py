@@ -33,11 +33,13 @@ PULL_REQUEST_WARNINGS = (
     *blockers.BLOCKER_WARNING_CODES,
     *(MergerProblem.NOT_REBUILT, MergerProblem.REBUILD_REFUSED, MergerProblem.DEPENDENCY_UNMERGED),
 )
-"""These warnings apply only while the project delivers pull requests."""
+"""These merger warnings apply only while the project delivers its work as pull requests."""
 
 
 class _CachedBaseBranch(NamedTuple):
-    """Holds the base branch as it was last read, how many tasks were merged then, and the time."""
+    """Holds the base branch as it was last read from the remote, the number of merged tasks at that time, and the
+    time of the read.
+    """
 
     base: TargetBranchState
     merges: int
@@ -45,7 +47,10 @@ class _CachedBaseBranch(NamedTuple):
 
 
 class PullRequestDriver:
-    """Delivers pull requests for one merger. Its ``watcher`` must run beside the deliveries."""
+    """Opens and updates pull requests for one merger.
+
+    The caller must also run its ``watcher`` concurrently, which follows the open pull requests.
+    """
 
     def __init__(
         self,
@@ -67,13 +72,16 @@ class PullRequestDriver:
         self._last_read: _CachedBaseBranch | None = None
 
     def forget_base_branch(self) -> None:
-        """Make the next step read the base branch again."""
+        """Discard the cached state of the base branch, so that the next call of ``advance`` reads the branch from
+        the remote again.
+        """
         self._last_read = None
 
     async def advance(self, snapshot: QueueSnapshot) -> PassOutcome:
-        """Take the next step with the waiting submissions.
+        """Take the next step in turning accepted submissions into pull requests.
 
-        The remote is read only for a submission that is due, after a merge, and once a minute.
+        Read the base branch from the remote only if a pull request must be opened or rebuilt, after a merge, and
+        otherwise once a minute.
         """
         merges, now, last = snapshot.board.count_in_states(TaskState.MERGED), self._clock.monotonic(), self._last_read
         is_current = (

@@ -1,7 +1,8 @@
-"""Reads the checks of pull requests, and the base branch's rules and checks, which are needed to evaluate them.
+"""Reads the CI checks of pull requests, and the base branch's rules and checks, which are needed to evaluate them.
 
-All pull requests share the data about the base branch, so its cost does not grow with their number. It is read only
-while a pull request has a check that has not passed, and is read again before any action on that.
+All pull requests share the data about the base branch, so the cost of reading it does not grow with their number. That
+data is read only while a pull request has a check that has not passed, and is read again before SWOOSH acts on such a
+check.
 """
 
 from __future__ import annotations
@@ -20,8 +21,8 @@ from cluster.agents.pull_requests.policy.checks import BaselineChecks, UnpassedC
 from cluster.runtime.clock import Clock
 
 BASE_COMMITS_SEARCHED = 3
-"""This many commits of the base branch are searched for a check's result, since CI may still be running on the
-newest.
+"""This many of the base branch's newest commits are searched for the result of a CI check, since CI may still be
+running on the newest commit.
 """
 FRESH_SECONDS, RUNNING_SECONDS, BASE_SECONDS, RULES_SECONDS, OLD_SECONDS = 2.0, 55.0, 295.0, 895.0, 3_600.0
 """For how long these are remembered: anything before an action, the base's checks while a request waits for them to
@@ -37,10 +38,12 @@ class _CachedValue(Generic[T]):
 
 
 class ForgeCheckCache:
-    """Caches the checks of commits and the rules of branches. Every method that reads may raise ``ForgeError``.
+    """Caches the CI checks of commits and the rules of branches, as a forge reports them.
+
+    Every method that reads may raise ``ForgeError``.
 
     Args:
-        read: returns the checks of a commit.
+        read: This function fetches the checks of a commit from the forge.
     """
 
     def __init__(
@@ -57,24 +60,33 @@ class ForgeCheckCache:
         """The newest commits of each base branch, the newest first."""
 
     def evict_other_commits(self, heads: Collection[str | None]) -> None:
-        """Forget the checks of commits that are neither among these nor on a base branch."""
+        """Remove the cached checks of all commits that are neither in ``heads`` nor among the newest commits of a
+        base branch.
+        """
         kept = {*heads, *(commit for each in self._histories.values() for commit in each.value)}
         self._checks = {commit: each for commit, each in self._checks.items() if commit in kept}
 
     async def read_commit_checks(self, commit: str, seconds: float = math.inf) -> list[ForgeCheck]:
-        """Return the checks of a commit. Read them again if the cached ones are at least ``seconds`` old."""
+        """Return the forge's CI checks of ``commit``.
+
+        Fetch them again if the cached checks are at least ``seconds`` old.
+        """
         return await self._read_cached(self._checks, commit, seconds, self._read)
 
     async def read_branch_rules(self, branch: str, seconds: float = math.inf) -> BranchRules:
-        """Return the rules of a branch. Read them again if the cached ones are at least ``seconds`` old."""
-        return await self._read_cached(self._rules, branch, seconds, self._forge.branch_rules)
+        """Return the forge's protection rules for ``branch``.
+
+        Fetch them again if the cached rules are at least ``seconds`` old.
+        """
+        return await self._read_cached(self._rules, branch, seconds, self._forge.read_branch_rules)
 
     async def find_unpassed_checks(
         self, pull: ForgePull, checks: Sequence[ForgeCheck], dependencies: Sequence[str], *, fresh: bool
     ) -> UnpassedChecks:
-        """Classify the checks that a pull request has not passed.
+        """Classify the CI ``checks`` that ``pull`` has not passed, by comparing them with the checks of its base branch
+        and dependencies.
 
-        ``dependencies`` are the head commits of the pull requests that it includes.
+        ``dependencies`` are the head commits of the other pull requests whose work ``pull`` includes.
         """
         rules = await self.read_branch_rules(pull.base, FRESH_SECONDS if fresh else RULES_SECONDS)
         if not (failures := policy.select_counted_failures(checks, rules)):

@@ -1,7 +1,8 @@
-"""Compares the commits that a forge has merged with those that SWOOSH delivered, and reports the result to the board.
+"""Compares the commits that a forge has merged with the commits that SWOOSH pushed to the pull request, and reports the
+result to the board.
 
-No forge says how it has rewritten the commits. So the change is applied again, which has no effect if all of it was
-merged.
+No forge says how it has rewritten the commits. So the task's change is applied again to the merged result, which has no
+effect if the whole change was merged.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work, get_recorded_dependencies
-from cluster.agents.pull_requests.base_branch import contains_change
+from cluster.agents.pull_requests.base_branch import commit_contains_change
 from cluster.agents.pull_requests.log import PullRecorder
 from cluster.agents.pull_requests.policy import delivery
 from cluster.agents.pull_requests.policy.decision import RecordDelivery
@@ -31,16 +32,18 @@ from cluster.agents.pull_requests.trials import find_delivered_change
 from swoosh.state import BoardTask, MergeWarning, PullContent, PullState, TaskState
 
 _COMMITS_SEARCHED_MAX = 100
-"""SWOOSH's commit is looked for among this many of the newest commits of a pull request."""
+"""At most this many of a pull request's newest commits are searched for the commit that SWOOSH wrote for a
+submission.
+"""
 
 
 class MergedPullReporter:
-    """Examines merged pull requests for one helper, and reports them to the board.
+    """Examines merged pull requests for one merger, and reports them to the board.
 
     Every method may raise ``RepositoryError``.
 
     Args:
-        is_base: says whether a branch is the base of an open pull request.
+        is_base: This function says whether a branch is the base of an open pull request.
     """
 
     def __init__(
@@ -69,7 +72,7 @@ class MergedPullReporter:
                 MergeWarning(MergerProblem.CHANGE_MISSING, f"{name}: {reason}", task=name, commit=merged)
             )
         else:
-            await self.delete_branches(name, [pull.head, record.commit])
+            await self.delete_merged_task_branches(name, [pull.head, record.commit])
         if found is MergeCompleteness.ALTERED and not record.altered:
             await self._log.record_delivery(name, pull.number, pull.url, RecordDelivery(record.commit, altered=True))
         if not is_shown and found is not MergeCompleteness.MISSING:  # the change has come another way
@@ -82,10 +85,11 @@ class MergedPullReporter:
     async def report_merged_dependencies(
         self, name: str, tasks: Mapping[str, BoardTask], base: TargetBranchState, merged: str
     ) -> None:
-        """Finish the tasks whose work was included in the pull request of ``name``, which people have merged before
-        theirs.
+        """Record as merged the dependencies whose work reached the base branch through the pull request of the task
+        ``name``.
 
-        Their changes are compared together with that task's own change, since it may have changed their lines.
+        This happens if people merge that pull request before the dependencies' own pull requests. The dependencies'
+        changes are compared together with the change of ``name``, since it may have edited the same lines.
         """
         repository, record = self._repository, tasks[name].pull_request
         included = [each for each in get_recorded_dependencies(tasks[name]) if each.commit]
@@ -98,7 +102,7 @@ class MergedPullReporter:
         ):
             return
         first = (await repository.history(record.content.base, most=len(included)))[0]
-        if not await contains_change(
+        if not await commit_contains_change(
             repository, merged, CommitChange(first.parents[0], record.last_pushed_commit), base.rules
         ):
             return
@@ -109,8 +113,8 @@ class MergedPullReporter:
             ):  # else people have added to it
                 await self._log.record_merged_without_pull(each, tasks[each], merged)
 
-    async def delete_branches(self, name: str, commits: Sequence[str | None]) -> None:
-        """Delete those branches of a merged task that contain nothing but these commits."""
+    async def delete_merged_task_branches(self, name: str, commits: Sequence[str | None]) -> None:
+        """Delete the branches of the merged task ``name`` that contain no work beyond ``commits``."""
         if self._is_base(task_branch(name)):  # the forge would close the requests that go to it
             return
         with suppress(RepositoryError):
@@ -120,9 +124,10 @@ class MergedPullReporter:
     async def _determine_merge_completeness(
         self, name: str, task: BoardTask, pull: ForgePull, base: TargetBranchState, merged: str | None
     ) -> MergeCompleteness:
-        """Determine how much of the delivered work the base branch has.
+        """Determine whether the base branch has the change of the task's merged pull request whole, altered or not at
+        all.
 
-        ``merged`` is the forge's merge commit, if that branch contains it.
+        ``merged`` is the forge's merge commit, or None if the base branch does not contain that commit.
         """
         repository, work, after = self._repository, get_delivered_work(name, task), merged or base.tip
         if not await repository.fetch_if_missing(
@@ -156,9 +161,10 @@ class MergedPullReporter:
     async def _extend_receipt_for_new_context(
         self, name: str, task: BoardTask, change: CommitChange, merged: str, base: TargetBranchState
     ) -> None:
-        """Add the merged commit's change id to the receipt if it differs.
+        """Add the change id of the forge's commit ``merged`` to the task's receipt, if it differs from the id of the
+        delivered ``change``.
 
-        A squash or a rebase onto other context lines gives the same change a different id.
+        A squash or a rebase onto different context lines gives the same change a different id.
         """
         repository, (commit,) = self._repository, await self._repository.read_commits([merged])
         if len(commit.parents) != 1 or await repository.compute_change_id(
@@ -174,9 +180,10 @@ class MergedPullReporter:
 async def find_unrecorded_delivery(
     repository: MergeRepository, name: str, task: BoardTask, pull: ForgePull
 ) -> RecordDelivery | None:
-    """Return the delivery to record if the pull request has the task's submission although the log does not say so.
+    """Return the record to write to the log if ``pull`` already contains the task's submission although the log does
+    not say so. Otherwise return None.
 
-    A helper may have died after its push, or an earlier release may have pushed the submission itself.
+    That happens if a merger died after its push, or if an earlier release of SWOOSH pushed the submission itself.
     """
     if pull.head == task.commit:
         return RecordDelivery(task.commit)

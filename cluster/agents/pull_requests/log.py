@@ -19,7 +19,7 @@ from cluster.agents.pull_requests.policy.decision import (
     RequestChanges,
     SteerFromPull,
 )
-from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by, propose_with_text
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by_guard, propose_with_text
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board, Outcome
 from swoosh.state import BoardTask, LineComment
@@ -32,49 +32,55 @@ _LOST_RACE_GUARDS = (
 
 
 class PullRecorder:
-    """Records events at pull requests on the board for one helper.
+    """Records events at pull requests on the board for one merger.
 
-    Each method returns whether its proposal was accepted. If not, another helper was faster.
-
-    Every method may raise ``NotRecorded`` and ``Unavailable``.
+    Each method returns whether the cluster accepted its proposal. A refusal means that another merger recorded the
+    event first. Every method may raise ``NotRecorded`` and ``Unavailable``.
     """
 
     def __init__(self, board: Board, clock: Clock) -> None:
         self._board, self._claims = board, CommentClaims(board, "swoosh", clock)
 
     async def record_delivery(self, name: str, number: int, url: str, record: RecordDelivery) -> bool:
-        """Record a task's pull request."""
+        """Record on the board that the task ``name`` has pull request ``number``.
+
+        Return False if another merger recorded it first.
+        """
         step = partial(self._board.delivered, closed=record.closed, content=record.content, altered=record.altered)
-        return was_accepted(await step(name, number, url, record.commit))
+        return was_accepted_unless_overtaken(await step(name, number, url, record.commit))
 
     async def record_missing_change(self, name: str, number: int, reason: str) -> RecordOutcome:
         """Record that the forge has merged a task's pull request, but that the base branch lacks its change."""
         outcome = await propose_with_text(partial(self._board.merge_missed, name, number), reason)
         if is_chart_too_old(outcome):
             return RecordOutcome.UNSUPPORTED
-        return RecordOutcome.YES if was_accepted(outcome) else RecordOutcome.OVERTAKEN
+        return RecordOutcome.YES if was_accepted_unless_overtaken(outcome) else RecordOutcome.OVERTAKEN
 
     async def record_pull_merged(self, name: str, task: BoardTask, number: int, commit: str) -> bool:
         """Record that the forge has merged a task's pull request in ``commit``."""
         if not task.is_delivered:
-            return was_accepted(await self._board.merged_at_forge(name, number, commit))
-        return was_accepted(await self._board.merged(name, task.commit, commit, pull_request=number))
+            return was_accepted_unless_overtaken(await self._board.merged_at_forge(name, number, commit))
+        return was_accepted_unless_overtaken(await self._board.merged(name, task.commit, commit, pull_request=number))
 
     async def record_merged_without_pull(self, name: str, task: BoardTask, commit: str) -> bool:
         """Record that ``commit`` of the base branch has a delivered task's change, although its pull request was
         not merged.
         """
-        return was_accepted(await self._board.merged(name, task.commit, commit))
+        return was_accepted_unless_overtaken(await self._board.merged(name, task.commit, commit))
 
     async def record_feedback(
         self, name: str, task: BoardTask, forge: str, step: RequestChanges | DeclineTask | ReopenTask | SteerFromPull
     ) -> bool:
-        """Record feedback or a command from a task's pull request. The task must still be as ``task`` shows it."""
+        """Record on the board the feedback or command ``step`` from the pull request of the task ``name``.
+
+        Return False if the task has changed since ``task`` was read, for example because another merger recorded the
+        feedback first.
+        """
         board = self._board
         send: Callable[[str], Awaitable[Outcome]]
         match step:
             case ReopenTask(reason):
-                return was_accepted(
+                return was_accepted_unless_overtaken(
                     await propose_with_text(partial(board.reopen, name, commit=task.commit, failed=True), reason)
                 )
             case RequestChanges(by, said):
@@ -91,10 +97,14 @@ class PullRecorder:
                 send = partial(
                     relay_steering, board, ForgeOrigin(format_forge_user(forge, by), said.events, task), name, action
                 )
-        return was_accepted(await propose_with_text(send, step.said.text))
+        return was_accepted_unless_overtaken(await propose_with_text(send, step.said.text))
 
     async def claim_comment(self, name: str, task: BoardTask, marker: str) -> bool:
-        """Try to become the one helper that posts a missing comment. If that fails, try again later."""
+        """Claim the right to post the comment with ``marker`` on the task's pull request, so that only one merger posts
+        it.
+
+        Return False if the claim has failed. The caller should then try again later.
+        """
         return await self._claims.claim(name, task, marker)
 
     async def _request_changes(
@@ -106,17 +116,17 @@ class PullRecorder:
         )
 
 
-def was_accepted(outcome: Outcome) -> bool:
-    """Return whether the cluster accepted a step. If not, another helper was faster.
+def was_accepted_unless_overtaken(outcome: Outcome) -> bool:
+    """Return True if the cluster accepted a proposal, and False if it refused only because another merger was faster.
 
     Raises:
-        NotRecorded: the step has failed for any other reason.
+        NotRecorded: The proposal has failed for any other reason.
     """
-    if not isinstance(outcome, Accepted) and not was_overtaken(outcome):
+    if not isinstance(outcome, Accepted) and not was_overtaken_by_other_merger(outcome):
         raise NotRecorded(f"the cluster has not accepted a step: {explain_unaccepted_step(outcome)}")
     return isinstance(outcome, Accepted)
 
 
-def was_overtaken(outcome: Outcome) -> bool:
-    """Return whether the cluster refused a step only because another helper was faster."""
-    return is_refused_by(outcome, *_LOST_RACE_GUARDS)
+def was_overtaken_by_other_merger(outcome: Outcome) -> bool:
+    """Return whether the cluster refused a proposal only because another merger had changed the board first."""
+    return is_refused_by_guard(outcome, *_LOST_RACE_GUARDS)

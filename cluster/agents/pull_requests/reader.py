@@ -1,4 +1,6 @@
-"""Reads pull requests for the watcher, and caches them, so that only changed ones cause requests to the forge."""
+"""Reads pull requests for the watcher, and caches them, so that only changed pull requests cause requests to the
+forge.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +8,7 @@ from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from cluster.agents.credentials import CREDENTIALS
+from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable, NotFound
 from cluster.agents.forges.policy.branch_rules import RulesForbidden
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeConversation, ForgePull, ForgeReviews
@@ -22,7 +24,9 @@ from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, PullRequest, PullState
 
 FULL_LIST_INTERVAL_SECONDS = 3_600.0
-"""All open pull requests are listed at this interval, because no list of changes shows one that was deleted."""
+"""All open pull requests are listed at this interval, because the forge's list of changed pull requests does not
+show deleted pull requests.
+"""
 _TASK_BRANCH_PREFIX = task_branch("")
 
 T = TypeVar("T")
@@ -30,10 +34,12 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class _CachedPull:
-    """Holds a pull request as it was last read, while the log had the submission ``commit`` for it.
+    """Holds a pull request as it was last read from the forge.
 
-    If ``is_whole`` is false, the token lacked a right, and the pull request is read again at its turn. ``checks`` are
-    all the checks of its head commit.
+    ``commit`` is the submission that the log recorded for it at that time.
+
+    ``is_whole`` is false if the token could not read some part, in which case the pull request is read again at its
+    next turn in the rotation. ``checks`` are all CI checks of its head commit.
     """
 
     request: PullSnapshot
@@ -54,7 +60,7 @@ class PullReader:
     """Reads and caches the pull requests from the branches of tasks. Every method that reads may raise ``ForgeError``.
 
     Args:
-        lacks_right: is called when the token may not read a part of a pull request. The other parts are still read.
+        lacks_right: This function is called if the token may not read a part of a pull request. The rest is still read.
     """
 
     def __init__(
@@ -85,14 +91,17 @@ class PullReader:
         return branch in self._bases.values()
 
     def list_check_read_times(self, time: float) -> list[float]:
-        """List the times after ``time`` at which the checks of new commits should be read.
+        """List the times after ``time`` at which the CI checks of recently pushed commits should be read next.
 
-        A read that was due earlier could not be done, and is not urgent.
+        Leave out reads that were due earlier, since they could not be done and are not urgent.
         """
         return [due for each in self._known.values() if (due := each.checks_due_at) and due > time]
 
     async def poll_changed_pulls(self, followed: Collection[int]) -> bool:
-        """Ask the forge which pull requests have changed. Return whether one from a task's branch has."""
+        """Ask the forge which pull requests have changed, and update the cache.
+
+        Return whether any pull request from a task's branch is new or has changed.
+        """
         now, before = self._clock.monotonic(), dict(self._pulls)
         self._known = {number: each for number, each in self._known.items() if number in followed}
         self._checks.evict_other_commits([each.head for each in self.open_pulls])
@@ -115,9 +124,10 @@ class PullReader:
         )
 
     async def find_unreadable_rules(self, branch: str) -> RulesForbidden | None:
-        """Return which rules of a base branch the token may not read, or None.
+        """Return the error that says which protection rules of ``branch`` the forge's token may not read, or None if it
+        may read all.
 
-        A failure to find that out does not hold up any feedback.
+        Also return None if reading the rules fails, so that the failure holds up no feedback.
         """
         try:
             return (await self._checks.read_branch_rules(branch)).forbidden
@@ -126,16 +136,17 @@ class PullReader:
         except ForgeError:
             return None
 
-    def is_listed(self, number: int) -> bool:
-        """Return whether a pull request was open or has changed since this helper started."""
+    def is_pull_listed(self, number: int) -> bool:
+        """Return whether the forge has listed pull request ``number`` as open or as changed since this merger
+        started.
+        """
         return number in self._pulls
 
     async def read_task_pull(self, name: str, task: BoardTask, *, fresh: bool, with_feedback: bool) -> PullSnapshot:
-        """Read a task's recorded pull request.
+        """Read the pull request that the log records for the task ``name``.
 
-        Unless it must be ``fresh``, rely on the last poll to tell whether it has changed.
-
-        A forge may show a new comment before it counts the pull request as changed.
+        Unless ``fresh`` is set, use the cached copy if the last poll has shown no change. That copy may lag, because a
+        forge can show a new comment before it lists the pull request as changed.
         """
         record = task.pull_request
         assert record, "only a recorded request is read"
@@ -189,7 +200,9 @@ class PullReader:
         return pull
 
     def remember_posted_comment(self, number: int, marker: str) -> None:
-        """Remember a comment of this helper, which the forge may show late or not at all."""
+        """Remember that this merger has posted the comment with ``marker`` on pull request ``number``, since the
+        forge may show the comment late or not at all.
+        """
         if known := self._known.get(number):
             known.request = replace(known.request, posted=known.request.posted | {marker})
 
@@ -206,14 +219,14 @@ class PullReader:
         reviews = await self._read_or_default(self._forge.reviews(pull.number), ForgeReviews())
         writers = feedback.collect_confirmed_writers(reviews)
         for login in sorted(feedback.collect_unverified_authors(conversation, reviews)):
-            if await self._read_or_default(self._forge.has_rights(login), False):
+            if await self._read_or_default(self._forge.has_write_access(login), False):
                 writers.add(login)
         return PullDiscussion(conversation, reviews, frozenset(writers))
 
     async def _refresh_events(self, discussion: PullDiscussion, pull: ForgePull) -> PullDiscussion:
-        """Read the pull request's events again.
+        """Return ``discussion`` with the pull request's events read again from the forge.
 
-        Its comments stay as they were, since the rights of new authors are unknown.
+        Keep the old comments, since it is not known yet whether the authors of new comments have write access.
         """
         now = await self._read_or_default(self._forge.read_pull_conversation(pull.number), discussion.conversation)
         return replace(discussion, conversation=replace(discussion.conversation, events=now.events))
@@ -227,9 +240,10 @@ class PullReader:
     async def _refresh_unpassed_checks(
         self, discussion: PullDiscussion, pull: ForgePull, task: BoardTask, checks: list[ForgeCheck], *, fresh: bool
     ) -> PullDiscussion:
-        """Update the discussion's unpassed checks and their logs.
+        """Return ``discussion`` with the pull request's unpassed CI checks classified again, and with their logs.
 
-        The base branch's checks can change these while the pull request's own stay the same.
+        The classification can change when the base branch's checks change, even if the pull request's own ``checks``
+        stay the same.
         """
         if not has_problem_checks(checks):
             return replace(discussion, checks=UnpassedChecks(), logs={})
@@ -243,21 +257,21 @@ class PullReader:
         return replace(discussion, checks=standing, logs=logs)
 
     async def _is_head_current(self, pull: ForgePull, task: BoardTask) -> bool:
-        """Return whether the forge reports the branch's real tip as the pull request's head.
+        """Return whether the head commit that the forge reports for ``pull`` is the real tip of its branch.
 
-        For a moment after a push, it still names the earlier commit.
+        For a moment after a push, a forge still reports the earlier commit.
         """
         if task.pull_request and task.pull_request.last_pushed_commit == pull.head:
             return True
         return (await self._repository.tips(pull.branch)).get(pull.branch) == pull.head
 
     async def _read_scrubbed_log(self, check: ForgeCheck) -> str:
-        """Read a check's log without secrets.
+        """Read the log of a CI ``check``, with secrets removed.
 
-        Return an empty string if it is unavailable, so that the failure is still passed on.
+        Return an empty string if the log is unavailable, so that the check's failure is still passed on to the agent.
         """
         try:
-            return SecretScrubber(CREDENTIALS.tokens).scrub(await self._forge.read_check_log(check) or "")
+            return SecretScrubber(FORGE_CREDENTIALS.tokens).scrub(await self._forge.read_check_log(check) or "")
         except ForgeUnusable:
             raise
         except ForgeError:
@@ -275,7 +289,7 @@ class PullReader:
 
 
 def _build_deleted_pull(name: str, record: PullRequest) -> ForgePull:
-    """Build a closed pull request that stands for one that was deleted."""
+    """Build a placeholder for a pull request that was deleted at the forge, so that it is treated as closed."""
     return ForgePull(record.number, record.url, PullState.CLOSED, task_branch(name), "", None, "", "", "", 0)
 
 

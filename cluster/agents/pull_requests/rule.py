@@ -13,20 +13,23 @@ from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.refusals import explain_unaccepted_step
-from cluster.agents.pull_requests.log import was_accepted, was_overtaken
+from cluster.agents.pull_requests.log import was_accepted_unless_overtaken, was_overtaken_by_other_merger
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Refused
 from swoosh.state import Delivery, MergeWarning, TaskRules
 
 STANDBY_GRACE_SECONDS = 50.0
-"""A merger that stands by gives the other mergers this long, before it records on the board why a task waits."""
+"""A merger that cannot open pull requests gives other mergers this many seconds to do so, before it records on the
+board why a task waits.
+"""
 
 
 class DeliveryRuleKeeper:
-    """Records and reads the project's delivery rule for one merger.
+    """Records and reads a project's delivery rule, which says that work becomes pull requests at a forge, for one
+    merger.
 
     Args:
-        wanted: the rule to record, unless the project has one. An operator may remove it later.
+        wanted: This rule is recorded unless the project already has a rule. An operator may remove it later.
     """
 
     def __init__(self, board: Board, repository: MergeRepository, forge: Forge | None, wanted: Delivery | None) -> None:
@@ -35,31 +38,39 @@ class DeliveryRuleKeeper:
         """Why the cluster has refused to record the wanted rule, until it does."""
 
     async def record_wanted_rule(self, rules: TaskRules) -> bool:
-        """Record the wanted rule, if that is still to do. Return True if the board must be read again.
+        """Record the delivery rule that this merger was started with, unless the project already has a rule.
 
-        A merger that shares no branches with the forge records nothing, since it must not stop others from merging.
+        Return True if the board must be read again.
+
+        A merger that shares no branches with the forge records nothing, since it must not stop other mergers from
+        merging.
 
         Raises:
-            NotRecorded, Unavailable: the outcome is unknown.
+            NotRecorded, Unavailable: The outcome is unknown.
         """
         if rules.delivery:
             self._wanted = self._refusal = None
         if self._wanted is None or not self._repository.is_remote:
             return False
         outcome = await self._board.set_delivery(self._wanted)
-        if isinstance(outcome, Refused) and not was_overtaken(outcome):
+        if isinstance(outcome, Refused) and not was_overtaken_by_other_merger(outcome):
             self._refusal = explain_unaccepted_step(outcome)
             return False
-        was_accepted(outcome)  # raises unless this helper or another one has recorded a rule
+        was_accepted_unless_overtaken(outcome)  # raises unless this helper or another one has recorded a rule
         self._wanted = self._refusal = None
         return True
 
     def get_effective_rule(self, rules: TaskRules) -> Delivery | None:
-        """Return the rule by which this merger must deliver, or None if it merges."""
+        """Return the delivery rule by which this merger must open pull requests, or None if the merger merges work
+        itself.
+        """
         return rules.delivery or self._wanted
 
-    def find_obstacle(self, rule: Delivery) -> str | None:
-        """Return why this merger cannot deliver by a rule and what to do about it, or None if it can."""
+    def find_delivery_obstacle(self, rule: Delivery) -> str | None:
+        """Return a message that says why this merger cannot open pull requests under ``rule``, and what to do about it.
+
+        Return None if it can.
+        """
         if self._forge is None or self._forge.kind != rule.forge:
             return f"this helper has no token for {rule.forge}; `swoosh up --forge` or `swoosh helper --forge` has one"
         if not self._repository.is_remote:
@@ -70,7 +81,7 @@ class DeliveryRuleKeeper:
 
 
 class StandbyReporter:
-    """Explains why tasks wait while a merger stands by."""
+    """Explains why accepted tasks wait while the project wants pull requests and this merger cannot open them."""
 
     def __init__(self, rule: DeliveryRuleKeeper, log: MergerLog, notes: MergerReporter, clock: Clock) -> None:
         self._rule, self._log, self._notes, self._clock = rule, log, notes, clock
@@ -80,14 +91,17 @@ class StandbyReporter:
         """When to say on the board why each task and submission waits."""
 
     def reset(self) -> None:
-        """Forget the reason, because the merger has another role now."""
+        """Forget why the merger could not open pull requests, because it is no longer standing by."""
         self.reason = None
 
     async def report_standby_reason(self, snapshot: QueueSnapshot) -> PassOutcome:
-        """Print the reason. Record it as the delay of a task only if no other helper seems to deliver, and once."""
+        """Print why this merger cannot open pull requests.
+
+        If no other merger seems to open them either, also record the reason on the board, once for each waiting task.
+        """
         rule, now = self._rule.get_effective_rule(snapshot.rules), self._clock.monotonic()
         assert rule, "only a rule of delivery makes a merger stand by"
-        why = f"accepted work is to become pull requests, but {self._rule.find_obstacle(rule)}"
+        why = f"accepted work is to become pull requests, but {self._rule.find_delivery_obstacle(rule)}"
         if why != self.reason:
             self.reason = why
             self._notes.report_event(why)

@@ -1,4 +1,7 @@
-"""Checks the work for one pull request. The rules are those of the merge queue, for a batch of one."""
+"""Runs the project's check on the work for one pull request.
+
+The rules are those of the merge queue, for a batch with a single task.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,10 @@ from swoosh.state import Check, CheckOutcome, CheckPurpose, MergeWarning
 
 
 class PullCheckRunner:
-    """Runs the checks for one helper's pull requests. Its only state says when to check a broken base again."""
+    """Runs the project's check on submissions before one merger opens their pull requests.
+
+    It keeps no state except for when to check a failing base branch again.
+    """
 
     def __init__(self, checks: CheckRecorder, notes: MergerReporter, clock: Clock) -> None:
         self._checks, self._notes, self._clock = checks, notes, clock
@@ -26,13 +32,21 @@ class PullCheckRunner:
         """For the base branch with each set of dependencies."""
 
     async def advance(self, snapshot: QueueSnapshot, trial: DeliveryTrial) -> Check | TaskFailure | PassOutcome:
-        """Run the next check that is due, or return the one that has passed, or say that the task is to blame."""
+        """Take the next step in checking ``trial``, the planned content of a pull request.
+
+        Return the check that the trial has passed, or a ``TaskFailure`` if the task is to blame for a failure.
+        Otherwise run the next check that is due, and return the outcome of the pass.
+        """
         name, tree, others = trial.branch.task, trial.result.tree, tuple(each.work.task for each in trial.included)
         task, results = snapshot.waiting[name], snapshot.check_results(trial.start.tree)
         self._broken = {key: each for key, each in self._broken.items() if snapshot.waiting.keys() >= {*key}}
         broken = self._broken.setdefault(others, BrokenTargetRetries(self._clock))
         broken.update(results)
-        row = [] if broken.should_skip(tree, results) else [decision.MergeCandidate(name, tree, task.checks or ())]
+        row = (
+            []
+            if broken.should_skip_submission(tree, results)
+            else [decision.MergeCandidate(name, tree, task.checks or ())]
+        )
         base = snapshot.rules.base + (
             f" with the work on {format_name_list(others, LISTED_DEPENDENCIES_MAX)}" if others else ""
         )
@@ -44,7 +58,7 @@ class PullCheckRunner:
             case decision.CheckTarget():
                 await self._checks.run(snapshot, CheckPurpose.TARGET, trial.start, retest=results.is_target_broken)
                 broken.mark_target_checked()
-            case decision.BlameFirst(check):
+            case decision.BlameFirstCandidate(check):
                 fails = "breaks the setup" if check.outcome == CheckOutcome.SETUP_FAILED else "fails the check"
                 return TaskFailure(f"merged into {base}, it {fails}: {task.check_failure or ''}")
             case decision.TargetBroken():

@@ -1,6 +1,6 @@
 """Tries out the commits that the branch of a pull request would have.
 
-None of the commits that it creates is on a branch.
+These trial commits are not put on any branch.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from cluster.agents.policy.commits.delivery_trailer import parse_delivery_traile
 from cluster.agents.policy.commits.model import CommitChange, CommitterKind, HistoryCommit
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.tasks.unmerged_dependencies import (
-    DeliveredWork,
+    PullRequestCommitRange,
     get_delivered_work,
     is_start_commit,
     list_delivered_dependency_work,
 )
 from cluster.agents.pull_requests.policy import delivery
-from cluster.agents.pull_requests.policy.branch import BranchCommit, CommitOrigin, PullBranch
+from cluster.agents.pull_requests.policy.branch import BranchCommit, PullBranch, PullCommitOrigin
 from cluster.agents.pull_requests.policy.delivery import (
     DeliveryObstacle,
     DependencyConflict,
@@ -38,7 +38,9 @@ from swoosh.state import Dependency
 
 @dataclass(frozen=True, slots=True)
 class KeepBranch:
-    """The branch stays as it is. It has the task's change from the commit ``base`` to ``head``."""
+    """Says that a pull request's branch stays as it is, since it already has the task's change between the commits
+    ``base`` and ``head``.
+    """
 
     base: str
     head: str
@@ -46,14 +48,19 @@ class KeepBranch:
 
 @dataclass(frozen=True, slots=True)
 class AppendCommit:
-    """The branch gets one more commit, with the files of ``result``. The task's own commits begin after ``base``."""
+    """Says that a pull request's branch gets one more commit, with the files of ``result``.
+
+    The task's own commits begin after ``base``.
+    """
 
     base: str
     result: TrialMerge
 
 
 class CopiedCommit(NamedTuple):
-    """Pairs a commit with the files that its copy has on the new branch."""
+    """Pairs the ``original`` commit of a pull request's branch with the ``result`` of copying that commit onto the
+    rewritten branch.
+    """
 
     original: str
     result: TrialMerge
@@ -61,9 +68,10 @@ class CopiedCommit(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RewriteBranch:
-    """The branch is written anew, with copies before and after the task's commit.
+    """Says that a pull request's branch is rewritten, with copies of its ``earlier`` and ``later`` commits around the
+    task's new commit.
 
-    The ``folded`` commits of people no longer apply by themselves, and the task's commit has their changes.
+    ``folded`` lists people's commits that no longer apply on their own, and whose changes are in the task's commit.
     """
 
     earlier: Sequence[CopiedCommit]
@@ -73,9 +81,11 @@ class RewriteBranch:
 
 
 class IncludedDependency(NamedTuple):
-    """Holds the change of a dependency, and the files after it has been applied."""
+    """Holds a dependency whose work a pull request includes: its ``change``, and the ``result`` of applying that
+    change.
+    """
 
-    work: DeliveredWork
+    work: PullRequestCommitRange
     change: CommitChange
     result: TrialMerge
 
@@ -95,17 +105,20 @@ class DeliveryTrial:
 
 
 class DeliveryTrialRunner:
-    """Tries out deliveries for one helper. Every method may raise ``RepositoryError``."""
+    """Tries out, for one merger, how a submission would be put on the branch of its pull request.
+
+    Every method may raise ``RepositoryError``.
+    """
 
     def __init__(self, repository: MergeRepository, batches: BatchTester) -> None:
         self._repository, self._batches = repository, batches
 
-    async def read_branches(
+    async def read_base_and_task_branch(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str
     ) -> tuple[TargetBranchState, PullBranch]:
-        """Read the base branch and a task's branch together.
+        """Read the base branch and the branch of the task ``name`` from the remote at the same time.
 
-        With an older base, its newest commits would count as the task's.
+        If the base branch were read earlier, its newest commits could be mistaken for commits of the task.
         """
         tips = await self._repository.tips(target.branch, task_branch(name))
         base_tip, tip = tips.get(target.branch, target.tip), tips.get(task_branch(name))
@@ -119,14 +132,14 @@ class DeliveryTrialRunner:
             return BranchCommit(
                 commit.id,
                 commit.parents,
-                *((CommitOrigin.DELIVERED, trailer.name) if fits else (CommitOrigin.PEOPLES,)),
+                *((PullCommitOrigin.DELIVERED, trailer.name) if fits else (PullCommitOrigin.PEOPLES,)),
             )
-        kind = CommitOrigin.PEOPLES if commit.committer is CommitterKind.PERSON else CommitOrigin.AGENTS
-        if kind is CommitOrigin.PEOPLES and len(commit.parents) > 1:
+        kind = PullCommitOrigin.PEOPLES if commit.committer is CommitterKind.PERSON else PullCommitOrigin.AGENTS
+        if kind is PullCommitOrigin.PEOPLES and len(commit.parents) > 1:
             is_plain = len(commit.parents) == 2 and await self._merges_cleanly_at_forge(
                 snapshot, *commit.parents, tree=commit.tree
             )
-            kind = CommitOrigin.PLAIN_MERGE if is_plain else CommitOrigin.EDITED_MERGE
+            kind = PullCommitOrigin.PLAIN_MERGE if is_plain else PullCommitOrigin.EDITED_MERGE
         return BranchCommit(commit.id, commit.parents, kind)
 
     async def run_trial(
@@ -138,7 +151,11 @@ class DeliveryTrialRunner:
         *,
         has_request: bool,
     ) -> DeliveryTrial | DeliveryObstacle:
-        """Apply the dependencies and the task's accepted submission, and find out how the branch can get them."""
+        """Apply the task's dependencies and its accepted submission to the base branch on trial, and decide how to
+        update the pull request's ``branch``.
+
+        Return an obstacle instead if the work conflicts or cannot be delivered.
+        """
         repository, task = self._repository, snapshot.waiting[branch.task]
         in_submission: set[str] = set()
         if any(each.has_human_work for each in branch.own_commits) and not task.is_delivered:
@@ -176,9 +193,10 @@ class DeliveryTrialRunner:
         change: CommitChange,
         result: TrialMerge,
     ) -> KeepBranch | AppendCommit | None:
-        """Keep the branch or append a commit, if the forge's merge of the result would have the checked files.
+        """Return a plan to keep the pull request's ``branch`` or to append one commit to it, if the forge's merge would
+        then have the same files as ``result``.
 
-        Otherwise return None.
+        Return None if the branch must be rewritten.
         """
         if not branch.tip or not (plan.keep or plan.may_append):
             return None
@@ -214,7 +232,7 @@ class DeliveryTrialRunner:
                 earlier.append(CopiedCommit(each.id, last := copied))
         last = result
         for each in plan.later:
-            if each.kind is CommitOrigin.EDITED_MERGE:
+            if each.kind is PullCommitOrigin.EDITED_MERGE:
                 return OwnConflict(each.id, ())
             if isinstance(copied := await self._try_copy_commit(snapshot, each, last), MergeConflict):
                 return OwnConflict(each.id, copied.files)
@@ -232,16 +250,20 @@ class DeliveryTrialRunner:
     async def _merges_cleanly_at_forge(
         self, snapshot: QueueSnapshot, onto: str, commit: str, *, tree: str | None = None
     ) -> bool:
-        """Return whether a forge can merge two commits, and gets this ``tree`` if one is given.
+        """Return whether a forge could merge ``commit`` into ``onto`` without a conflict, and would get ``tree`` if
+        that is given.
 
-        A forge cannot combine entries of changelogs.
+        Unlike SWOOSH, a forge cannot resolve conflicts between changelog entries.
         """
         merged = await self._batches.merge(onto, commit, snapshot)
         return isinstance(merged, TrialMerge) and not merged.resolved and tree in (None, merged.tree)
 
 
 async def find_submitted_change(repository: MergeRepository, commit: str, base_tip: str) -> CommitChange:
-    """Return the change that a submission makes by itself, which is also the change that its reviewer has seen."""
+    """Return the change that the submitted ``commit`` makes, without the work of its dependencies.
+
+    This is the change that its reviewer has seen.
+    """
     starts = [
         each
         for each in await repository.history(commit, without=[base_tip], first_parent=False)
@@ -252,7 +274,9 @@ async def find_submitted_change(repository: MergeRepository, commit: str, base_t
     )
 
 
-async def find_delivered_change(repository: MergeRepository, work: DeliveredWork, base_tip: str) -> CommitChange:
+async def find_delivered_change(
+    repository: MergeRepository, work: PullRequestCommitRange, base_tip: str
+) -> CommitChange:
     """Return the change in a task's pull request, without the commits that people have added since."""
     if not await repository.fetch_if_missing(work.head, task_branch(work.task)):
         raise RepositoryError(f"{repository.location} lacks the commit {work.head} of task {work.task}")

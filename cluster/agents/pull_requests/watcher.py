@@ -1,8 +1,8 @@
 """Watches the pull requests that the log has recorded, and carries out the actions that policy/decision.py decides on.
 
-It runs beside the deliveries, so a slow check delays neither feedback nor the report of a merge. Its cached state of a
-pull request only indicates whether something may be due. Before each action, it reads the board and then the pull
-request again.
+The watcher runs concurrently with the opening of pull requests, so a slow check delays neither feedback nor the report
+of a merge. Its cached state of a pull request only indicates whether an action may be due. Before each action, it reads
+the board and then the pull request again.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from functools import partial
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable
 from cluster.agents.forges.policy import polling
-from cluster.agents.forges.policy.comments import add_marker
+from cluster.agents.forges.policy.comments import add_comment_marker
 from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
@@ -25,7 +25,7 @@ from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.tasks.unmerged_dependencies import get_recorded_dependencies
-from cluster.agents.pull_requests.authors import close_with_notice, is_from_stranger
+from cluster.agents.pull_requests.authors import close_pull_with_notice, is_pull_from_stranger
 from cluster.agents.pull_requests.base_branch import BaseBranchTracker, contains_delivered_change
 from cluster.agents.pull_requests.forge_merges import MergedPullReporter, find_unrecorded_delivery
 from cluster.agents.pull_requests.log import PullRecorder
@@ -34,7 +34,7 @@ from cluster.agents.pull_requests.policy.blockers import PullBlockers
 from cluster.agents.pull_requests.policy.decision import (
     ClosePull,
     DeclineTask,
-    PostComment,
+    PostPullComment,
     PullAction,
     PullSnapshot,
     RecordDelivery,
@@ -55,12 +55,13 @@ from swoosh.state import (
 )
 
 MERGE_VISIBILITY_TIMEOUT_SECONDS = 300.0
-"""The report of a merge waits this long for the remote to show it.
+"""After a forge reports a pull request as merged, the watcher waits up to this many seconds for the merge to appear on
+the base branch.
 
-After that, the base branch is taken to have been rewritten.
+If the merge does not appear, the watcher assumes that the base branch was rewritten.
 """
 WATCH_RETRY_SECONDS = 30.0
-"""After an error with a pull request, the watcher tries it again after this long."""
+"""After an error with a pull request, the watcher waits this many seconds before it handles that pull request again."""
 _ACTIONS_PER_TASK_MAX = 16
 """Limits the actions for one task in one pass, so that a forge that never shows a change does not hold up other
 tasks.
@@ -68,7 +69,7 @@ tasks.
 
 
 class PullWatcher:
-    """Watches the pull requests of one project for one helper."""
+    """Watches the pull requests of one project for one merger, and records their feedback and merges on the board."""
 
     def __init__(
         self,
@@ -98,7 +99,7 @@ class PullWatcher:
         """When each merge that the remote does not show yet was first seen."""
 
     def wake(self) -> None:
-        """Poll soon and often, because the board has changed."""
+        """Make the watcher poll the forge soon, and more often for a while. Call this when the board has changed."""
         self._changed_at = self._clock.monotonic()
         self._bell.wake()
 
@@ -115,15 +116,18 @@ class PullWatcher:
             ended = clock.monotonic()
             await clock.sleep(polling.SECONDS_MIN)
             due = min(
-                [ended + polling.poll_seconds(ended - self._changed_at), *self._reader.list_check_read_times(began)]
+                [
+                    ended + polling.compute_poll_interval_seconds(ended - self._changed_at),
+                    *self._reader.list_check_read_times(began),
+                ]
             )
             if self._changed_at <= began and due > clock.monotonic():
                 await self._bell.wait_for_wakeup(clock, due - clock.monotonic())
 
     async def catch_up(self) -> bool:
-        """Do everything that is due now, and turn errors into warnings.
+        """Poll the forge once, and carry out all actions that are due for the pull requests. Turn errors into warnings.
 
-        Return whether the forge has recovered from an error.
+        Return whether the forge has responded again after an earlier error.
         """
         try:
             board, queue = await self._board.read_with_queue()
@@ -157,7 +161,7 @@ class PullWatcher:
         self._settled = {name: each for name, each in self._settled.items() if name in followed}
         for name, task in followed.items():
             if board.rules.delivery and task.pull_request:
-                await self._run_isolated(
+                await self._run_with_error_backoff(
                     name, task.pull_request.number, partial(self._sync_task_with_pull, name, task, board.rules.delivery)
                 )
         warned = {each.task for each in queue.warnings or () if each.code == MergerProblem.PULL_REQUEST_ERROR}
@@ -179,10 +183,11 @@ class PullWatcher:
             self._warnings.warn(each, about=each.text)
         self._blocked_warnings = set(due)
 
-    async def _run_isolated(self, name: str, number: int, work: Callable[[], Awaitable[None]]) -> None:
-        """Do the work for one pull request.
+    async def _run_with_error_backoff(self, name: str, number: int, work: Callable[[], Awaitable[None]]) -> None:
+        """Run ``work``, which handles pull request ``number`` of the task ``name``.
 
-        After an error, warn and retry it later, so that it does not hold up the others.
+        After an error, record a warning and skip this pull request for a while, so that it does not hold up the other
+        pull requests.
         """
         if number in self._failed and self._clock.monotonic() < self._failed[number][1]:
             return
@@ -201,9 +206,10 @@ class PullWatcher:
     # --- requests that the log does not know --------------------------------------------------------------------------
 
     async def _handle_unrecorded_pulls(self, board: BoardSnapshot) -> bool:
-        """Record SWOOSH's open pull requests for tasks that have none, and close the others.
+        """Handle the open pull requests that SWOOSH has opened but the log does not know: record each for its task, or
+        close it as a duplicate.
 
-        Return whether there were any.
+        Return whether there were any such pull requests.
         """
         found = False
         for pull in self._reader.open_pulls:
@@ -211,7 +217,9 @@ class PullWatcher:
             if (task := board.tasks.get(name)) and decision.decide_for_unrecorded_pull(
                 name, task, pull, board.rules.base
             ):
-                await self._run_isolated(name, pull.number, partial(self._record_or_close_pull, name, pull.number))
+                await self._run_with_error_backoff(
+                    name, pull.number, partial(self._record_or_close_pull, name, pull.number)
+                )
                 found = True
         return found
 
@@ -219,20 +227,22 @@ class PullWatcher:
         pull, board = await self._reader.fetch_current_pull(number), await self._board.read()
         task = board.tasks[name]
         match pull and decision.decide_for_unrecorded_pull(name, task, pull, board.rules.base):
-            case RecordDelivery() if pull and await is_from_stranger(self._forge, pull):
-                await close_with_notice(self._forge, pull, description.build_stranger_notice())
+            case RecordDelivery() if pull and await is_pull_from_stranger(self._forge, pull):
+                await close_pull_with_notice(self._forge, pull, description.build_stranger_notice())
             case RecordDelivery() as record if pull:
                 await self._log.record_delivery(name, number, pull.url, record)
             case ClosePull() if pull and task.pull_request:
                 if (await self._forge.pull(task.pull_request.number)).state != PullState.CLOSED:  # else it is the next
-                    await close_with_notice(self._forge, pull, description.build_duplicate_notice(task.pull_request))
+                    await close_pull_with_notice(
+                        self._forge, pull, description.build_duplicate_notice(task.pull_request)
+                    )
 
     # --- recorded requests --------------------------------------------------------------------------------------------
 
     async def _sync_task_with_pull(self, name: str, task: BoardTask, delivery: Delivery) -> None:
         assert task.pull_request, "it is followed"
         is_over = task.state == TaskState.DROPPED and not task.open_pull_request
-        if is_over and not self._reader.is_listed(task.pull_request.number):
+        if is_over and not self._reader.is_pull_listed(task.pull_request.number):
             return
         request = await self._read_pull_and_blockers(name, task, fresh=False)
         if self._settled.get(name) == (task, delivery, request):
@@ -269,17 +279,20 @@ class PullWatcher:
         return request
 
     async def _perform_action(self, name: str, task: BoardTask, pull: ForgePull, action: PullAction) -> bool:
-        """Carry out an action. Return False if the task must wait for the next pass."""
+        """Carry out ``action`` for the task ``name`` and its pull request.
+
+        Return False if the task must wait for the watcher's next pass.
+        """
         match action:
             case RecordDelivery():
                 await self._log.record_delivery(name, pull.number, pull.url, action)
             case ReportMerge():
                 return await self._report_merge(name, task, pull)
-            case PostComment(marker, text):
+            case PostPullComment(marker, text):
                 if not await self._log.claim_comment(name, task, marker):
                     return False
                 try:
-                    await self._forge.comment_on_pull(pull.number, add_marker(marker, text))
+                    await self._forge.comment_on_pull(pull.number, add_comment_marker(marker, text))
                 except Forbidden as error:
                     self._warn_of_missing_rights(error)
                 self._reader.remember_posted_comment(pull.number, marker)
@@ -299,12 +312,15 @@ class PullWatcher:
         why = f"{name} was dropped"
         if task.state == TaskState.MERGED:
             why = f"the base branch already has the work on {name}"
-            await self._merges.delete_branches(name, [task.pull_request.last_pushed_commit, task.commit])
+            await self._merges.delete_merged_task_branches(name, [task.pull_request.last_pushed_commit, task.commit])
         self._notes.notify(f"{why}, so its pull request is closed: {pull.url}")
 
     async def _report_if_on_base_branch(self, name: str, task: BoardTask) -> bool:
-        """Record the task as merged if the base branch has the change of its closed pull request, and return
-        whether it has. Bots such as bors push a squash commit and then close the pull request.
+        """Record the task as merged if the base branch has the change of its closed pull request.
+
+        Return whether the branch has that change.
+
+        This covers bots such as bors, which push a squash commit and then close the pull request.
         """
         base = await self._base.sync()
         if not await contains_delivered_change(self._repository, base, name, task):
@@ -318,9 +334,11 @@ class PullWatcher:
             await self._merges.report_merged_dependencies(name, (await self._board.read()).tasks, base, merged)
 
     async def _report_merge(self, name: str, task: BoardTask, pull: ForgePull) -> bool:
-        """Report a merged pull request once the base branch shows the merge, because dependent tasks begin immediately.
+        """Record on the board that ``pull`` was merged.
 
-        Return False if it must wait.
+        Return False if the record must wait, because the base branch does not show the merge yet.
+
+        The wait is needed because dependent tasks begin on the base branch as soon as the merge is recorded.
         """
         assert task.pull_request, "it is followed"
         repository, now = self._repository, self._clock.monotonic()

@@ -50,7 +50,10 @@ class WrittenCommits(NamedTuple):
 
 
 class PullCommitWriter:
-    """Writes the commits and receipts of pull requests for one helper. It moves no branch."""
+    """Writes the commits and receipts of pull requests for one merger.
+
+    It only creates commits, and does not move any branch.
+    """
 
     def __init__(self, forge: Forge, repository: MergeRepository, messages: MergeMessageWriter) -> None:
         self._forge, self._repository, self._messages = forge, repository, messages
@@ -59,11 +62,13 @@ class PullCommitWriter:
     async def build_delivery_evidence(
         self, landing: BatchItem, check: Check, target: TargetBranchState, parent: str
     ) -> DeliveryEvidence:
-        """Build the evidence that a pull request shows about the review and the check of its submission, which was
-        applied to ``parent``.
+        """Build the information that a pull request's description gives about the review and the check of its
+        submission.
+
+        ``parent`` is the commit to which the submission was applied for the check.
 
         Raises:
-            Unavailable: no node responded in time.
+            Unavailable: No node responded in time.
         """
         receipt = await self._messages.write_message([landing], 0, parent, check, target.rules)
         names = {who: self._messages.principal_name(who) for who in landing.task.verdicts}
@@ -84,11 +89,12 @@ class PullCommitWriter:
     async def write_trial_commits(
         self, snapshot: QueueSnapshot, target: TargetBranchState, trial: DeliveryTrial, evidence: DeliveryEvidence
     ) -> WrittenCommits:
-        """Write the commits of a trial and store their receipts, so that CI finds the receipts when it sees the
-        commits.
+        """Write the final commits for a pull request's branch, as planned in ``trial``, and store their receipts.
+
+        The receipts are stored before the branch is pushed, so that CI finds them when it sees the commits.
 
         Raises:
-            RepositoryError: git failed, or cannot sign although it must.
+            RepositoryError: Git has failed, or cannot sign the commits although they must be signed.
         """
         if isinstance(update := trial.update, KeepBranch):
             assert trial.branch.tip, "there is something to keep"
@@ -115,9 +121,9 @@ class PullCommitWriter:
         return written
 
     async def _determine_signing_mode(self, target: TargetBranchState) -> CommitSigningMode:
-        settings, rule = await self._commits.signing_settings(), SignatureRule.UNKNOWN
+        settings, rule = await self._commits.read_signing_settings(), SignatureRule.UNKNOWN
         if settings.asked is None:
-            rules = await self._forge.branch_rules(target.rules.base)
+            rules = await self._forge.read_branch_rules(target.rules.base)
             if rules.requires_signatures or not rules.forbidden:
                 rule = SignatureRule.REQUIRED if rules.requires_signatures else SignatureRule.NOT_REQUIRED
         return delivery.choose_signing_mode(rule, settings)
@@ -132,9 +138,9 @@ class PullCommitWriter:
         *,
         sign: bool,
     ) -> tuple[WrittenCommits, str]:
-        """Write the commits for an appended or rewritten branch.
+        """Write the commits with which a pull request's branch is extended or rewritten.
 
-        Return them together with the parent of the task's commit.
+        Return the written commits, and the parent of the commit that holds the task's submission.
         """
         name = SubmissionReference.from_commit(trial.branch.task, snapshot.waiting[trial.branch.task].commit)
         if isinstance(update, AppendCommit):
@@ -161,7 +167,10 @@ class PullCommitWriter:
     async def _write_dependency_commit(
         self, snapshot: QueueSnapshot, included: IncludedDependency, parent: str, *, sign: bool
     ) -> str:
-        """Write the commit for a dependency. If its context lines differ here, add the new change id to its receipt."""
+        """Write the commit that includes a dependency's work in a pull request's branch, and return its id.
+
+        If different context lines give this commit a new change id, add that id to the dependency's receipt.
+        """
         name, repository = included.work.task, self._repository
         task, (head,) = snapshot.board.tasks[name], await repository.read_commits([included.work.head])
         assert task.pull_request, "it is delivered"
@@ -189,9 +198,10 @@ class PullCommitWriter:
     async def _choose_commit_message(
         self, snapshot: QueueSnapshot, target: TargetBranchState, trial: DeliveryTrial, evidence: DeliveryEvidence
     ) -> str:
-        """Choose the commit message as `swoosh take` does.
+        """Choose the message of the task's commit in its pull request, in the same way as `swoosh take`.
 
-        If the hooks accept none, use that of the submission, which has passed them.
+        If the repository's git hooks accept no candidate, use the message of the submitted commit, which has passed
+        those hooks.
         """
         name, repository = trial.branch.task, self._repository
         task, (source,) = snapshot.waiting[name], await repository.read_commits([trial.change.after])

@@ -1,8 +1,9 @@
-"""Audits a history: verifies every receipt, follows each batch to its checked tree, and finds the other commits.
+"""Audits a git history: verifies every receipt, follows each batch to its checked tree, and finds the commits that no
+receipt covers.
 
-A receipt covers its merge and the commits of its submission. Any other commit can be reached from a tip without
-entering a submission, so it did not come through the merge queue. Such a commit may still contain the change of a task
-(see changes.py). This module is pure.
+A receipt covers its merge commit and the commits of its submission. A commit that can be reached from a tip without
+entering a submission did not come through the merge queue. Such a commit may still contain the change of a task (see
+changes.py). This module is pure.
 """
 
 from __future__ import annotations
@@ -25,24 +26,30 @@ from cluster.agents.receipts.changes import (
     CommitSeries,
     ReceiptMatch,
     UnverifiedStatus,
-    attach_checks,
+    attach_passed_checks,
 )
 from cluster.agents.receipts.format import RawCommit
 from cluster.agents.receipts.trust import Trust
-from cluster.agents.receipts.verify import ApprovalKind, AuditedMerge, AuditFailure, AuditFailureCode, verify_merge
+from cluster.agents.receipts.verify import (
+    ApprovalKind,
+    AuditedMerge,
+    AuditFailure,
+    AuditFailureCode,
+    verify_merge_receipt,
+)
 from swoosh.principal import CANONICAL_PREFIX
 
 MERGER_EMAIL = "swoosh@swoosh.invalid"
-_TRAILER = re.compile(r"^(Task|Done-by|Written-by|Approved-by): (.+)$", re.MULTILINE)
-_TWO_NAMES = re.compile(r"(.+) \((.+)\)")
-"""Matches the two names in ``Done-by``: the name that an agent gave itself, and the name of its key."""
+_TASK_OR_NAME_TRAILER_PATTERN = re.compile(r"^(Task|Done-by|Written-by|Approved-by): (.+)$", re.MULTILINE)
+_AGENT_AND_KEY_NAME_PATTERN = re.compile(r"(.+) \((.+)\)")
+"""Matches the two names in a ``Done-by`` trailer: the name that an agent gave itself, and the name of its key."""
 
 
 class AuditedHistory(NamedTuple):
-    """The commits to audit, by id, each before its parents.
+    """Holds the commits to audit, by id, each before its parents.
 
-    A shallow clone lacks the parents of the commits in ``cut``. ``excluded`` lists the start ``A`` of each range
-    ``A..B``.
+    ``cut`` lists the commits whose parents are missing because the clone is shallow. ``excluded`` lists the start ``A``
+    of each range ``A..B``.
     """
 
     tips: Sequence[str]
@@ -52,13 +59,13 @@ class AuditedHistory(NamedTuple):
 
 
 class RepositoryFacts(NamedTuple):
-    """The facts that an audit needs from git, in addition to the commits themselves.
+    """Holds the facts that an audit needs from git, in addition to the commits themselves.
 
     Attributes:
-        stored: the receipts of changes in the repository.
-        fingerprints: the fingerprint of each series of commits that may match one of those receipts.
-        merges: the result of repeating each merge commit that has no receipt.
-        outside_head: the audited commits that HEAD does not contain.
+        stored: These are the receipts of changes that the repository stores.
+        fingerprints: It holds the fingerprint of each series of commits that may match one of those receipts.
+        merges: It holds the result of repeating each merge commit that has no receipt.
+        outside_head: These are the audited commits that HEAD does not contain.
     """
 
     stored: Sequence[StoredReceipt]
@@ -67,8 +74,8 @@ class RepositoryFacts(NamedTuple):
     outside_head: frozenset[str]
 
 
-_NO_FACTS = RepositoryFacts((), {}, {}, frozenset())
-_NOT_COVERED = {
+_EMPTY_REPOSITORY_FACTS = RepositoryFacts((), {}, {}, frozenset())
+_FAILURE_REASON_BY_STATUS = {
     UnverifiedStatus.NO_RECEIPT: "has no receipt",
     UnverifiedStatus.RECEIPT_NOT_FOUND: "names a task whose receipt this repository lacks",
     UnverifiedStatus.CONTEXT_DIFFERS: "has the lines of a task in another context",
@@ -79,23 +86,26 @@ _NOT_COVERED = {
 
 
 class AuditRequirements(NamedTuple):
-    """What an audit requires in addition to valid receipts.
+    """Holds what an audit requires in addition to valid receipts.
 
     With ``strict``, receipts must cover every commit, and no batch or history may be incomplete. Each merge needs at
-    least ``approvals`` signed approvals from others than its authors.
+    least ``approvals`` signed approvals from reviewers who are not its authors.
     """
 
     strict: bool = False
     approvals: int = 0
 
 
-class CommitOrigin(StrEnum):
-    """The apparent origin of a commit without a receipt. It is derived from the committer, which anybody can set."""
+class UnverifiedCommitOrigin(StrEnum):
+    """Names the apparent origin of a commit without a receipt.
+
+    The origin is derived from the committer, which anybody can set.
+    """
 
     TASK_MERGE = "task_merge"
-    """A merger's commit for a task, from a version that wrote no receipts."""
+    """The commit looks like a merger's merge of a task, made by a version of SWOOSH that wrote no receipts."""
     BASE_MERGE = "base_merge"
-    """A merger's commit that merged the base branch, or restored merged work."""
+    """The commit looks like a merger's merge of the base branch, or its restoration of merged work."""
     MERGE = "merge"
     COMMIT = "commit"
 
@@ -107,7 +117,7 @@ class UnverifiedCommit(msgspec.Struct, frozen=True):
     """
 
     commit: str
-    origin: CommitOrigin
+    origin: UnverifiedCommitOrigin
     committer: str
     subject: str
     names: tuple[str, ...]
@@ -116,10 +126,10 @@ class UnverifiedCommit(msgspec.Struct, frozen=True):
 
 
 class AuditResult(msgspec.Struct, frozen=True):
-    """The result of an audit, with commits listed oldest first. It is ``ok`` if there are no ``faults``.
+    """Holds the result of an audit, with commits listed oldest first. ``ok`` is true if there are no ``faults``.
 
-    A shallow clone lacks the parents of the commits in ``cut``. ``not_in_head`` lists the verified merges that HEAD
-    contains neither directly nor as one of the ``changes``.
+    ``cut`` lists the commits whose parents are missing because the clone is shallow. ``not_in_head`` lists the verified
+    merges that HEAD contains neither directly nor as one of the ``changes``.
     """
 
     ok: bool
@@ -132,7 +142,10 @@ class AuditResult(msgspec.Struct, frozen=True):
 
 
 def audit_history(
-    history: AuditedHistory, trust: Trust, requirements: AuditRequirements, facts: RepositoryFacts = _NO_FACTS
+    history: AuditedHistory,
+    trust: Trust,
+    requirements: AuditRequirements,
+    facts: RepositoryFacts = _EMPTY_REPOSITORY_FACTS,
 ) -> AuditResult:
     """Audit all commits of a history. Without ``facts``, only the receipts of merge commits count."""
     outside, verifier = (
@@ -143,8 +156,8 @@ def audit_history(
     rest: list[RawCommit] = []
     failures: list[AuditFailure] = []
     for commit in reversed(list(history.commits.values())):
-        if commit.has_receipt and not (commit.id in outside and verifier.is_copy(commit)):
-            merge, new_failures = verify_merge(commit, trust)
+        if commit.has_receipt and not (commit.id in outside and verifier.is_cherry_picked_merge(commit)):
+            merge, new_failures = verify_merge_receipt(commit, trust)
             if new_failures and commit.id not in outside and not (merge and merge.merger.known):
                 reason = "it is part of a submission, and has a receipt that no trusted merger signed for it"
                 merge, new_failures = None, [AuditFailure(commit.id, AuditFailureCode.HIDDEN, reason), *new_failures]
@@ -173,7 +186,11 @@ def audit_history(
 def _audit_plain_commits(
     commits: Sequence[RawCommit], history: AuditedHistory, verifier: ChangeVerifier, facts: RepositoryFacts
 ) -> tuple[list[AuditedChange], list[UnverifiedCommit], list[AuditFailure]]:
-    """Sort the commits without a receipt of their own into changes, unverified commits and failures, oldest first."""
+    """Audit the ``commits`` that have no receipt in their own message, by matching them with the stored receipts of
+    changes.
+
+    Return the matched changes, the unverified commits and the failures, each oldest first.
+    """
     matches, others, failures = list[ReceiptMatch](), list[UnverifiedCommit](), list[AuditFailure]()
     children = Counter([*history.tips, *(parent for each in history.commits.values() for parent in each.parents)])
     covered: set[str] = set()
@@ -193,7 +210,7 @@ def _audit_plain_commits(
                 failures.append(result)
             case UnverifiedStatus():
                 others.append(_describe_unverified_commit(commit, result))
-    return list(attach_checks(matches, history.commits))[::-1], others[::-1], failures[::-1]
+    return list(attach_passed_checks(matches, history.commits))[::-1], others[::-1], failures[::-1]
 
 
 def _find_merges_not_in_head(
@@ -204,7 +221,7 @@ def _find_merges_not_in_head(
     return [each.commit for each in merges if each.verified and each.work not in present]
 
 
-def filter_by_agent(result: AuditResult, agent: str) -> AuditResult:
+def filter_audit_by_agent(result: AuditResult, agent: str) -> AuditResult:
     """Reduce an audit's result to the work that an agent wrote or approved, but keep all failures.
 
     ``agent`` is the agent's name or key.
@@ -225,7 +242,11 @@ def filter_by_agent(result: AuditResult, agent: str) -> AuditResult:
 
 
 def find_commits_outside_submissions(history: AuditedHistory) -> set[str]:
-    """Return the commits that can be reached from a tip without entering a submission."""
+    """Return the commits of ``history`` that are not part of any merged submission.
+
+    These are the commits that can be reached from a tip when only the first parent of each commit with a receipt is
+    followed.
+    """
     reached = set(history.tips)
     for commit in history.commits.values():
         if commit.id in reached:
@@ -247,9 +268,10 @@ def _propagate_batch_checks(merges: dict[str, AuditedMerge], history: AuditedHis
 
 
 def _find_reused_invitations(receipts: Mapping[str, AuditedMerge]) -> Iterator[AuditFailure]:
-    """Yield a failure for each receipt with a key whose invitation has also certified another key.
+    """Yield an audit failure for each receipt that names a key whose invitation has also certified a different key.
 
-    The cluster accepts an invitation only once, but whoever has kept its text can still sign certificates with it.
+    The cluster accepts an invitation only once, but anybody who has kept the invitation's text can still sign
+    certificates with it.
     """
     keys: dict[str, set[str]] = {}
     trusted = {commit: merge for commit, merge in receipts.items() if merge.merger.known}
@@ -265,14 +287,18 @@ def _find_reused_invitations(receipts: Mapping[str, AuditedMerge]) -> Iterator[A
 
 def _describe_unverified_commit(commit: RawCommit, status: UnverifiedStatus) -> UnverifiedCommit:
     subject, _, body = commit.message.decode(errors="replace").partition("\n")
-    trailers = _TRAILER.findall(body)
-    origin = CommitOrigin.MERGE if len(commit.parents) > 1 else CommitOrigin.COMMIT
-    if commit.committer_email == MERGER_EMAIL and origin is CommitOrigin.MERGE:
-        origin = CommitOrigin.TASK_MERGE if any(key == "Task" for key, _ in trailers) else CommitOrigin.BASE_MERGE
+    trailers = _TASK_OR_NAME_TRAILER_PATTERN.findall(body)
+    origin = UnverifiedCommitOrigin.MERGE if len(commit.parents) > 1 else UnverifiedCommitOrigin.COMMIT
+    if commit.committer_email == MERGER_EMAIL and origin is UnverifiedCommitOrigin.MERGE:
+        origin = (
+            UnverifiedCommitOrigin.TASK_MERGE
+            if any(key == "Task" for key, _ in trailers)
+            else UnverifiedCommitOrigin.BASE_MERGE
+        )
     names: list[str] = []
     for key, value in trailers:
         if key != "Task":
-            both = _TWO_NAMES.fullmatch(value[:1_000])
+            both = _AGENT_AND_KEY_NAME_PATTERN.fullmatch(value[:1_000])
             names += both.groups() if both else [value]
     return UnverifiedCommit(
         commit.id, origin, commit.committer_email, subject, tuple(names), status, commit.author_email
@@ -298,5 +324,5 @@ def _find_strict_failures(
             )
     for other in others:
         if other.status is not UnverifiedStatus.CLEAN_MERGE:
-            yield AuditFailure(other.commit, AuditFailureCode.NO_RECEIPT, _NOT_COVERED[other.status])
+            yield AuditFailure(other.commit, AuditFailureCode.NO_RECEIPT, _FAILURE_REASON_BY_STATUS[other.status])
     yield from (AuditFailure(each, AuditFailureCode.INCOMPLETE, "this shallow clone lacks its parents") for each in cut)

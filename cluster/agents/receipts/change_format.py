@@ -1,4 +1,5 @@
-"""Defines the receipt of a change: a copy of a merge's receipt, plus a signed list of changes that are its work.
+"""Defines the receipt of a change: a copy of a merge's receipt, plus a signed list of fingerprints of the diffs that
+count as that merge's work.
 
 Such a receipt needs none of the merge's commits or files. So it survives a rewrite of history, and keeps no old commit
 from being pruned. This module is pure.
@@ -22,21 +23,22 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.hashing import build_typed_preimage, is_commit
 
 Sign = Callable[[bytes], str]
-"""A function that signs a statement, and returns the signature in hex."""
-_KIND = "change-receipt"
+"""This is the type of a function that signs the bytes of a statement, and returns the signature in hex."""
+_CHANGE_RECEIPT_PREIMAGE_KIND = "change-receipt"
 
 
 class PassedCheck(NamedTuple):
-    """A check command with its secrets removed, and the tree on which it has passed."""
+    """Holds a check command with its secrets removed, and the git tree on which the command has passed."""
 
     command: str
     tree: str
 
 
 class ChangeReceipt(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A statement by the first of ``identities`` that each of ``changes`` is the work of a merge, on some base.
+    """Holds a signed statement that each diff in ``changes`` is the work of one merge commit, applied to some base.
 
-    The first four fields are those of the merge commit. ``check`` has passed on all tasks that were taken together.
+    The first of ``identities`` is the signer. ``commit``, ``tree``, ``parents`` and ``message`` describe the merge
+    commit. ``check`` is a check that has passed on all tasks that the user took into their branch together.
     """
 
     commit: str
@@ -49,12 +51,17 @@ class ChangeReceipt(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
 
     @property
     def merge(self) -> RawCommit:
-        """The merge commit, with only the fields that its receipt covers."""
+        """This is the merge commit that the receipt describes, with only the fields that the merge's signature
+        covers.
+        """
         return RawCommit(self.commit, self.tree, self.parents, "", self.message)
 
 
 class StoredReceipt(NamedTuple):
-    """The receipt of a change as it was read from its file, and the name by which a commit's trailer refers to it."""
+    """Holds the receipt of a change as it was read from its file.
+
+    ``name`` is the reference by which a commit's trailer names the receipt.
+    """
 
     name: SubmissionReference
     content: ChangeReceipt
@@ -62,10 +69,12 @@ class StoredReceipt(NamedTuple):
     signature: bytes
 
     @property
-    def is_signed(self) -> bool:
-        """Whether the receipt has a valid signature of its first identity."""
+    def has_valid_signature(self) -> bool:
+        """Return whether the receipt is validly signed by the first of its identities."""
         return statements.verify(
-            self.content.identities[0].principal, build_typed_preimage(_KIND, self.body), self.signature.hex()
+            self.content.identities[0].principal,
+            build_typed_preimage(_CHANGE_RECEIPT_PREIMAGE_KIND, self.body),
+            self.signature.hex(),
         )
 
 
@@ -87,7 +96,9 @@ def sign_change_receipt(
     distinct = tuple(dict.fromkeys(changes))
     content = ChangeReceipt(merge.id, merge.tree, merge.parents, merge.message, signer, distinct, check)
     body = msgspec.msgpack.encode(content)
-    return msgspec.msgpack.encode((1, body, bytes.fromhex(sign(build_typed_preimage(_KIND, body)))))
+    return msgspec.msgpack.encode(
+        (1, body, bytes.fromhex(sign(build_typed_preimage(_CHANGE_RECEIPT_PREIMAGE_KIND, body))))
+    )
 
 
 def parse_change_receipt(data: bytes) -> StoredReceipt:

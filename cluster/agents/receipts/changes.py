@@ -20,7 +20,7 @@ from cluster.agents.policy.commits.change_trailer import CHANGE_TRAILER_KEY, Sub
 from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
 from cluster.agents.receipts.change_format import PassedCheck, StoredReceipt
 from cluster.agents.receipts.format import RawCommit, find_receipt_line
-from cluster.agents.receipts.trust import Trust, find_invitations
+from cluster.agents.receipts.trust import Trust, map_keys_to_invitations
 from cluster.agents.receipts.verify import (
     AuditedMerge,
     AuditFailure,
@@ -28,17 +28,17 @@ from cluster.agents.receipts.verify import (
     MergeParticipant,
     find_signer_failures,
     resolve_participants,
-    verify_merge,
+    verify_merge_receipt,
 )
 
-_SERIES_MAX = 20
+_SERIES_COMMITS_MAX = 20
 
 CommitSeries = tuple[str, ...]
-"""The ids of one commit, or of several commits of which each is the only parent of the next."""
+"""Holds the ids of one or more consecutive commits, each of which is the only parent of the next."""
 
 
 class UnverifiedStatus(StrEnum):
-    """What an audit knows about a commit that no receipt verifies."""
+    """Says what an audit knows about a commit that no receipt verifies."""
 
     NO_RECEIPT = "no_receipt"
     RECEIPT_NOT_FOUND = "receipt_not_found"
@@ -51,10 +51,12 @@ class UnverifiedStatus(StrEnum):
 
 
 class AuditedChange(msgspec.Struct, frozen=True):
-    """A copy of the work of a ``merge`` in other ``commits``, of which ``commit`` is the last.
+    """Describes commits that contain a copy of the work of the audited ``merge``, for example after a squash or a
+    cherry-pick.
 
-    ``signer`` has signed that the change ``id`` is this work. ``checked_at`` is this commit, or a later one that was
-    taken with it, on whose tree ``check_command`` has passed. Both are None if no check is known for such a tree.
+    ``commit`` is the last of those ``commits``. ``signer`` has signed that the change ``id`` is the merge's work.
+    ``checked_at`` is the commit on whose tree ``check_command`` has passed: either ``commit``, or a later commit that
+    the user took together with it. Both fields are None if no such check is known.
     """
 
     commit: str
@@ -68,7 +70,9 @@ class AuditedChange(msgspec.Struct, frozen=True):
 
 
 class ReceiptMatch(NamedTuple):
-    """A change that matches stored receipts, with the checks that they name and the failures of the best one."""
+    """Holds a change that matches stored receipts, the passed ``checks`` that those receipts name, and the audit
+    failures of the best matching receipt.
+    """
 
     change: AuditedChange
     checks: Sequence[PassedCheck]
@@ -76,12 +80,13 @@ class ReceiptMatch(NamedTuple):
 
 
 def list_series_ending_at(commit: RawCommit, commits: Mapping[str, RawCommit]) -> Iterator[CommitSeries]:
-    """Yield the commit alone, and then with more and more of the agent's commits before it.
+    """Yield ever longer series of commits that end at ``commit``: first the commit alone, and then with more of the
+    agent's commits before it.
 
     A rebase leaves a submission as such a series of commits.
     """
     series: CommitSeries = ()
-    while len(commit.parents) == 1 and len(series) < _SERIES_MAX:
+    while len(commit.parents) == 1 and len(series) < _SERIES_COMMITS_MAX:
         yield (series := (commit.id, *series))
         parent = commits.get(commit.parents[0])
         if parent is None or not (_is_agent_commit(commit) and _is_agent_commit(parent)):
@@ -112,36 +117,42 @@ class ChangeVerifier:
             for change_id in {change.id for change in each.content.changes} - {EMPTY_CHANGE_ID}:
                 self._by_id[change_id].append(each)
 
-    def is_copy(self, commit: RawCommit) -> bool:
-        """Return whether a commit has a known merge's receipt but only one parent, as after `git cherry-pick -m 1`."""
+    def is_cherry_picked_merge(self, commit: RawCommit) -> bool:
+        """Return whether ``commit`` has the receipt of a known merge but only one parent, as after `git cherry-pick
+        -m 1`.
+        """
         return len(commit.parents) == 1 and find_receipt_line(commit.message) in self._names
 
     def verify(
         self, commit: RawCommit, commits: Mapping[str, RawCommit]
     ) -> ReceiptMatch | UnverifiedStatus | AuditFailure:
-        """Return the receipt's match for the change that ends with this commit, or the reason why there is none."""
+        """Find the stored receipt that matches the change ending with ``commit``, and return the match.
+
+        If no receipt matches, return the commit's unverified status, or an audit failure.
+        """
         names = parse_change_trailers(commit.message.decode(errors="replace"))
-        if self.is_copy(commit):
+        if self.is_cherry_picked_merge(commit):
             names = [self._names[find_receipt_line(commit.message)]]
         for series in list_series_ending_at(commit, commits):
-            if (match := self._find_match(series, names)) and (names or not match.faults):
+            if (match := self._find_receipt_match(series, names)) and (names or not match.faults):
                 return match
         if len(names) != 1:
             return UnverifiedStatus.SEVERAL_TASKS if names else self._verify_pull_request_commit(commit)
         return self._explain_mismatch(commit, names[0])
 
     def _verify_pull_request_commit(self, commit: RawCommit) -> ReceiptMatch | UnverifiedStatus:
-        """Verify a commit by the trailer of a pull request, if it has one.
+        """Verify ``commit`` against the receipt that its ``Swoosh-Delivery`` trailer names, if it has such a trailer.
 
-        A squash keeps that trailer even if people have added commits, so a different change is not a failure here.
+        The squash of a pull request keeps that trailer even if people have added commits, so a change that differs from
+        the receipt is not an audit failure.
         """
         if (trailer := parse_delivery_trailer(commit.message.decode(errors="replace"))) is None:
             return UnverifiedStatus.NO_RECEIPT
         if not self._by_name[trailer.name]:
             return UnverifiedStatus.RECEIPT_NOT_FOUND
-        return self._find_match((commit.id,), [trailer.name]) or UnverifiedStatus.NO_RECEIPT
+        return self._find_receipt_match((commit.id,), [trailer.name]) or UnverifiedStatus.NO_RECEIPT
 
-    def _find_match(self, series: CommitSeries, names: Sequence[SubmissionReference]) -> ReceiptMatch | None:
+    def _find_receipt_match(self, series: CommitSeries, names: Sequence[SubmissionReference]) -> ReceiptMatch | None:
         if (fingerprint := self._fingerprints.get(series)) is None:
             return None
         fitting = [each for each in self._by_id[fingerprint.id] if not names or list(names) == [each.name]]
@@ -153,16 +164,19 @@ class ChangeVerifier:
     def _verify_stored_receipt(
         self, stored: StoredReceipt, series: CommitSeries, fingerprint: ChangeFingerprint
     ) -> ReceiptMatch | None:
-        """Verify one stored receipt for a series. Return None if it or its merge was altered after signing."""
+        """Verify the receipt ``stored`` for the commits in ``series``, and return the match.
+
+        Return None if the receipt or its merge commit was altered after signing.
+        """
         content, commit = stored.content, series[-1]
-        merge, merge_failures = verify_merge(content.merge, self._trust)
-        if merge is None or not stored.is_signed:
+        merge, merge_failures = verify_merge_receipt(content.merge, self._trust)
+        if merge is None or not stored.has_valid_signature:
             return None
         signer = resolve_participants(content.identities, merge.project, self._trust)[0]
         reasons = [*((each.code, each.reason) for each in merge_failures), *find_signer_failures(signer, merge.project)]
         failures = [AuditFailure(commit, *each) for each in dict.fromkeys(reasons)]
         if signer.known:
-            merge = replace(merge, invited=merge.invited | find_invitations(content.identities))
+            merge = replace(merge, invited=merge.invited | map_keys_to_invitations(content.identities))
         checks = (PassedCheck(merge.check.command, merge.check.tree), content.check)
         change = AuditedChange(commit, series, fingerprint.id, not failures, signer, merge)
         return ReceiptMatch(change, [each for each in checks if each and each.command], failures)
@@ -189,8 +203,9 @@ class ChangeVerifier:
         )
 
 
-def attach_checks(matches: Iterable[ReceiptMatch], commits: Mapping[str, RawCommit]) -> Iterator[AuditedChange]:
-    """Yield each change with the nearest commit whose tree has passed one of its checks.
+def attach_passed_checks(matches: Iterable[ReceiptMatch], commits: Mapping[str, RawCommit]) -> Iterator[AuditedChange]:
+    """Yield the change of each match, with ``checked_at`` set to the nearest commit whose tree has passed a check named
+    in the change's receipts.
 
     ``matches`` must list children before their parents.
     """

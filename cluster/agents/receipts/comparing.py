@@ -1,7 +1,7 @@
 """Reads from git what an audit needs besides the commits: their changes, and whether merges have extra edits.
 
-Merges are repeated in a temporary repository that borrows the objects. So the audited repository stays as it is, and
-none of its settings or merge drivers can make a merge look clean.
+Merges are repeated in a temporary repository that borrows the audited repository's objects. So the audited repository
+stays as it is, and none of its settings or merge drivers can make a merge look clean.
 """
 
 from __future__ import annotations
@@ -21,9 +21,12 @@ from cluster.agents.receipts.format import RawCommit
 from cluster.agents.receipts.history import RAW_OBJECT_VARIABLES
 from cluster.agents.receipts.store import ReceiptStore
 
-MERGES_MAX = 500
-"""How many merges are repeated, unless the user asks for all. A project's history may have tens of thousands."""
-_NO_SETTINGS = {
+REPEATED_MERGES_MAX = 500
+"""An audit repeats at most this many merges to look for extra edits, unless the user asks for all merges.
+
+A project's history may have tens of thousands of merges.
+"""
+_IGNORE_GIT_CONFIG_VARIABLES = {
     "GIT_ATTR_NOSYSTEM": "1",
     "GIT_CONFIG_COUNT": "0",
     "GIT_CONFIG_GLOBAL": os.devnull,
@@ -33,10 +36,13 @@ _NO_SETTINGS = {
 
 
 async def read_repository_facts(folder: Path, history: AuditedHistory, *, all_merges: bool) -> RepositoryFacts:
-    """Read the stored receipts, and compare the commits outside submissions with them, git's merges and HEAD.
+    """Read the facts that an audit needs from the repository in ``folder``.
+
+    Read the stored receipts. For the commits that belong to no submission, compute their fingerprints and repeat their
+    merges. Also find the commits that HEAD lacks.
 
     Raises:
-        GitError: git failed.
+        GitError: Git has failed.
     """
     git, outside = (
         Git(folder, variables=RAW_OBJECT_VARIABLES),
@@ -49,7 +55,7 @@ async def read_repository_facts(folder: Path, history: AuditedHistory, *, all_me
     return RepositoryFacts(
         stored,
         await _compute_likely_fingerprints(git, commits, stored) if stored else {},
-        await _repeat_merges(git, merges if all_merges else merges[:MERGES_MAX]) if merges else {},
+        await _repeat_merges(git, merges if all_merges else merges[:REPEATED_MERGES_MAX]) if merges else {},
         frozenset((await git("rev-list", *history.tips, "--not", *without, "--")).split()),
     )
 
@@ -74,7 +80,7 @@ async def _repeat_merges(source: Git, merges: Sequence[RawCommit]) -> dict[str, 
     arguments = ("--show-object-format", "--path-format=absolute", "--git-path", "objects", "--git-path", "shallow")
     form, objects, shallow = (await source("rev-parse", *arguments)).split("\n")
     with TemporaryDirectory() as name:
-        git = Git(Path(name), variables={**_NO_SETTINGS, "XDG_CONFIG_HOME": name})
+        git = Git(Path(name), variables={**_IGNORE_GIT_CONFIG_VARIABLES, "XDG_CONFIG_HOME": name})
         await git("init", "--quiet", "--bare", "--template=", f"--object-format={form}")
         (git.folder / "objects" / "info" / "alternates").write_bytes(os.fsencode(objects))
         (git.folder / "info").mkdir(exist_ok=True)
@@ -87,7 +93,10 @@ async def _repeat_merges(source: Git, merges: Sequence[RawCommit]) -> dict[str, 
 async def _repeat_merge(git: Git, merge: RawCommit, options: Sequence[str]) -> UnverifiedStatus:
     async def is_same(attributes: bytes) -> bool:
         (git.folder / "info" / "attributes").write_bytes(attributes)
-        return await git.run_test("merge-tree", "--write-tree", *options, *merge.parents) == (True, merge.tree)
+        return await git.run_yes_no_command("merge-tree", "--write-tree", *options, *merge.parents) == (
+            True,
+            merge.tree,
+        )
 
     try:
         if await is_same(b""):

@@ -1,8 +1,8 @@
 """Stores the findings and test runs of a submission in a trailer of its merge commit. This module is pure.
 
-The trailer comes directly before the receipt, whose signature covers the whole message, so every release can verify the
-commit. The names of tests and files come from an agent. They are encoded in base64, so that no forge or terminal acts
-on them.
+The trailer comes directly before the receipt, whose signature covers the whole message, so every release of SWOOSH can
+verify the commit. The names of tests and files come from an agent. They are encoded in base64, so that no forge or
+terminal acts on them.
 """
 
 from __future__ import annotations
@@ -17,13 +17,15 @@ from cluster.agents.receipts.format import TRAILER, Count
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.state import EvidenceRun, Finding
 
-_EVIDENCE = "Swoosh-Evidence"
-_LINE = re.compile(rf"\n{_EVIDENCE}: (\S+)\n{TRAILER}:".encode())
-_decoder = msgspec.msgpack.Decoder(tuple[list[tuple[str, tuple[str, ...], Count]], list[tuple[str, str, Count | None]]])
+_EVIDENCE_TRAILER_KEY = "Swoosh-Evidence"
+_EVIDENCE_LINE_PATTERN = re.compile(rf"\n{_EVIDENCE_TRAILER_KEY}: (\S+)\n{TRAILER}:".encode())
+_evidence_decoder = msgspec.msgpack.Decoder(
+    tuple[list[tuple[str, tuple[str, ...], Count]], list[tuple[str, str, Count | None]]]
+)
 
 
 class _AuditFinding(Finding, frozen=True, rename="lower"):
-    """A finding with the lower-case field names that the audit's JSON output uses."""
+    """Holds a finding, with the lower-case field names that the audit's JSON output uses."""
 
     kind: str
     subjects: tuple[str, ...]
@@ -31,8 +33,8 @@ class _AuditFinding(Finding, frozen=True, rename="lower"):
 
 
 class _AuditRun(EvidenceRun, frozen=True, rename="lower", omit_defaults=True):
-    """A test run with the lower-case field names of the audit's JSON output, and only the fields that
-    receipts store.
+    """Holds a test run of a submission, with the lower-case field names of the audit's JSON output and only the
+    fields that receipts store.
     """
 
     kind: str
@@ -41,31 +43,35 @@ class _AuditRun(EvidenceRun, frozen=True, rename="lower", omit_defaults=True):
 
 
 class ReceiptEvidence(NamedTuple):
-    """The findings and test runs that a worker has reported with its submission."""
+    """Holds the findings and test runs that a worker has reported with its submission."""
 
     findings: tuple[Finding, ...] = ()
     runs: tuple[EvidenceRun, ...] = ()
 
 
-def append_evidence(text: str, evidence: ReceiptEvidence) -> str:
-    """Append the evidence as a trailer to ``text``, which must end with trailers. Append nothing if it is empty."""
+def append_evidence_trailer(text: str, evidence: ReceiptEvidence) -> str:
+    """Append a submission's findings and test runs as a trailer to the commit message ``text``, which must end with
+    trailers.
+
+    Return ``text`` unchanged if ``evidence`` is empty.
+    """
     findings = [(each.kind, each.subjects, each.more) for each in evidence.findings]
     runs = [(each.kind, each.outcome, each.tests_passed) for each in evidence.runs]
     if not findings and not runs:
         return text
-    return f"{text}\n{_EVIDENCE}: {base64.b64encode(msgspec.msgpack.encode((findings, runs))).decode()}"
+    return f"{text}\n{_EVIDENCE_TRAILER_KEY}: {base64.b64encode(msgspec.msgpack.encode((findings, runs))).decode()}"
 
 
-def parse_evidence(message: bytes) -> ReceiptEvidence:
-    """Return the evidence from the message of a merge commit.
+def parse_evidence_trailer(message: bytes) -> ReceiptEvidence:
+    """Return the findings and test runs that the ``Swoosh-Evidence`` trailer of a merge commit's ``message`` stores.
 
     Raises:
-        Malformed: the trailer is damaged.
+        Malformed: The trailer is damaged.
     """
-    if not (line := _LINE.search(message)):
+    if not (line := _EVIDENCE_LINE_PATTERN.search(message)):
         return ReceiptEvidence()
     try:
-        findings, runs = _decoder.decode(base64.b64decode(line[1], validate=True))
+        findings, runs = _evidence_decoder.decode(base64.b64decode(line[1], validate=True))
     except (*DECODE_OR_DEPTH_ERRORS, ValueError):
         raise Malformed("the findings of the receipt are damaged") from None
     return ReceiptEvidence(tuple(_AuditFinding(*each) for each in findings), tuple(_AuditRun(*each) for each in runs))

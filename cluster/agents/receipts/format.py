@@ -26,28 +26,31 @@ from swoosh.hashing import build_typed_preimage
 from swoosh.signing import SIGNATURE_BYTES
 
 TRAILER, VERSION, REBASED_VERSION = "Swoosh-Receipt", "v1", "v2"
-KEY_BYTES = 32
-_ANY_RECEIPT = re.compile(rb"^%b[ \t]*:" % TRAILER.encode(), re.IGNORECASE | re.MULTILINE)
-_LINE = re.compile(rb"%b: (\w{1,8}) ([A-Za-z0-9+/=]+) ([A-Za-z0-9+/=]+)\n" % TRAILER.encode())
+PUBLIC_KEY_BYTES = 32
+_RECEIPT_TRAILER_START_PATTERN = re.compile(rb"^%b[ \t]*:" % TRAILER.encode(), re.IGNORECASE | re.MULTILINE)
+_RECEIPT_LINE_PATTERN = re.compile(rb"%b: (\w{1,8}) ([A-Za-z0-9+/=]+) ([A-Za-z0-9+/=]+)\n" % TRAILER.encode())
 
 Count = Annotated[int, msgspec.Meta(ge=0)]
 Index = Count
-"""A position in ``Receipt.identities``."""
+"""This is the type of a position in ``Receipt.identities``."""
 
 
 class _ReceiptPart(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """The base class of a receipt's parts, which are encoded as arrays."""
+    """Is the base class of a receipt's parts, which are encoded as arrays."""
 
 
 class ReceiptCertificate(_ReceiptPart, frozen=True):
-    """An issuer's signature on a key's name, roles and projects. See ``swoosh.statements.build_identity_statement``."""
+    """Holds an issuer's signature on a key's name, roles and projects.
+
+    See ``swoosh.statements.build_identity_statement``.
+    """
 
     issuer: Index
     signature: bytes
 
 
 class ReceiptIdentity(_ReceiptPart, frozen=True):
-    """A person, agent or merger that a receipt names.
+    """Describes a person, agent or merger that a receipt names.
 
     ``key`` is empty for an agent that has no key, and whose work a node has reported.
     """
@@ -60,21 +63,24 @@ class ReceiptIdentity(_ReceiptPart, frozen=True):
 
     @property
     def principal(self) -> str:
-        """The name by which the cluster knows this identity: its public key, or its name if it has no key."""
+        """This is the name by which the cluster knows this identity: its public key, or its name if it has no key."""
         return principal.format_principal(self.key) if self.key else self.name
 
 
 class ReceiptSubmission(_ReceiptPart, frozen=True):
-    """The identity that submitted the commit. Without its ``signature``, only the merger vouches for that."""
+    """Names the identity that submitted a commit, with that identity's ``signature`` on the submission.
+
+    If the signature is empty, only the merger vouches for who submitted the commit.
+    """
 
     identity: Index
     signature: bytes
 
 
 class ReceiptApproval(_ReceiptPart, frozen=True):
-    """An identity that approved the submission, and the hash of its reason.
+    """Names an identity that approved a submission, with the hash of the approval's reason.
 
-    Without the ``signature``, only the merger vouches for the approval.
+    If ``signature`` is empty, only the merger vouches for the approval.
     """
 
     identity: Index
@@ -83,7 +89,9 @@ class ReceiptApproval(_ReceiptPart, frozen=True):
 
 
 class BatchCheck(_ReceiptPart, frozen=True):
-    """The check of a batch of ``size`` merges. It ran on ``tree``, which is the tree of the last merge.
+    """Describes the check of a batch of ``size`` merges.
+
+    The check ran on ``tree``, which is the tree of the batch's last merge.
 
     ``number`` is the check's number in the project's log. Secrets are removed from the commands. ``command`` is empty
     if the project has no check.
@@ -99,11 +107,12 @@ class BatchCheck(_ReceiptPart, frozen=True):
 
 
 class Receipt(_ReceiptPart, frozen=True):
-    """A merger's statement about one merge: who wrote, approved and checked the work.
+    """Holds a merger's statement about one merge: who wrote, approved and checked the work.
 
     The first of ``identities`` is the merger. ``position`` is the merge's position in its batch, counted from 1.
     ``required`` is the number of approvals that were needed to accept the task. ``required_at_merge`` is the number
-    that the rules required at the time of the merge, which is higher if it was raised in between.
+    that the rules required at the time of the merge, which is higher if the rule was raised after the task was
+    accepted.
     """
 
     project: str
@@ -119,7 +128,7 @@ class Receipt(_ReceiptPart, frozen=True):
 
 
 class RawCommit(NamedTuple):
-    """A git commit as it is stored, unaffected by grafts and replace refs."""
+    """Holds a git commit as it is stored, unaffected by grafts and replace refs."""
 
     id: str
     tree: str
@@ -130,12 +139,12 @@ class RawCommit(NamedTuple):
 
     @property
     def has_receipt(self) -> bool:
-        """Whether any line of its message looks like a receipt."""
-        return _ANY_RECEIPT.search(self.message) is not None
+        """Return whether any line of the commit's message looks like a receipt."""
+        return _RECEIPT_TRAILER_START_PATTERN.search(self.message) is not None
 
 
 class ParsedReceipt(NamedTuple):
-    """A parsed receipt, with its signature, the bytes that the signature must cover, and the submitted commit."""
+    """Holds a parsed receipt, with its signature, the bytes that the signature must cover, and the submitted commit."""
 
     receipt: Receipt
     covered: bytes
@@ -143,8 +152,8 @@ class ParsedReceipt(NamedTuple):
     submission: str
 
 
-_decoder = msgspec.msgpack.Decoder(Receipt)
-_rebased_decoder = msgspec.msgpack.Decoder(tuple[Receipt, bytes])
+_receipt_decoder = msgspec.msgpack.Decoder(Receipt)
+_rebased_receipt_decoder = msgspec.msgpack.Decoder(tuple[Receipt, bytes])
 
 
 def append_receipt(
@@ -164,18 +173,18 @@ def append_receipt(
     if submission and submission != parents[-1]:
         version, body = REBASED_VERSION, msgspec.msgpack.encode((receipt, bytes.fromhex(submission)))
     start = f"{text}\n{TRAILER}: {version} {base64.b64encode(body).decode()} "
-    signature = bytes.fromhex(sign(_signed_bytes(tree, parents, start.encode())))
+    signature = bytes.fromhex(sign(_build_signed_bytes(tree, parents, start.encode())))
     return f"{start}{base64.b64encode(signature).decode()}\n"
 
 
 def parse_commit(commit_id: str, data: bytes) -> RawCommit:
     """Parse a commit object, as `git cat-file commit` prints it.
 
-    Like git, this takes the tree from the first line, and the parents from the lines directly after it. Otherwise a
-    line further down could make it see a different commit than git does.
+    Like git, take the tree only from the first line, and the parents only from the lines directly after it. Otherwise a
+    forged header further down could make the audit see a different commit than git does.
 
     Raises:
-        Malformed: the data is not a commit.
+        Malformed: The data is not a commit.
     """
     head, _, message = data.partition(b"\n\n")
     first, *lines = head.decode(errors="replace").split("\n")
@@ -195,7 +204,7 @@ def parse_commit(commit_id: str, data: bytes) -> RawCommit:
 
 def find_receipt_line(message: bytes) -> bytes | None:
     """Return the first receipt line in a commit message, wherever it is, or None if there is none."""
-    match = _LINE.search(message)
+    match = _RECEIPT_LINE_PATTERN.search(message)
     return match[0] if match else None
 
 
@@ -205,15 +214,17 @@ def parse_receipt(commit: RawCommit) -> ParsedReceipt:
     Raises:
         Malformed: the commit has no well-formed receipt. The message says what is wrong.
     """
-    match = _ANY_RECEIPT.search(commit.message)
-    line = match and _LINE.fullmatch(commit.message, match.start())
+    match = _RECEIPT_TRAILER_START_PATTERN.search(commit.message)
+    line = match and _RECEIPT_LINE_PATTERN.fullmatch(commit.message, match.start())
     if not line:
         raise Malformed("the receipt is damaged, or is not the last line of the message")
     if (version := line[1].decode()) not in (VERSION, REBASED_VERSION):
         raise Malformed(f"the receipt has the format {version}, which needs a newer version of SWOOSH")
     try:
         body, signature = (base64.b64decode(each, validate=True) for each in (line[2], line[3]))
-        receipt, named = (_decoder.decode(body), b"") if version == VERSION else _rebased_decoder.decode(body)
+        receipt, named = (
+            (_receipt_decoder.decode(body), b"") if version == VERSION else _rebased_receipt_decoder.decode(body)
+        )
     except (*DECODE_OR_DEPTH_ERRORS, ValueError):
         raise Malformed("the receipt is damaged") from None
     if (
@@ -224,29 +235,34 @@ def parse_receipt(commit: RawCommit) -> ParsedReceipt:
         raise Malformed("the receipt is damaged")
     if len(commit.parents) not in (1, 2):
         raise Malformed(f"a merge with a receipt has one or two parents, and this commit has {len(commit.parents)}")
-    covered = _signed_bytes(commit.tree, commit.parents, commit.message[: line.start(3)])
+    covered = _build_signed_bytes(commit.tree, commit.parents, commit.message[: line.start(3)])
     return ParsedReceipt(receipt, covered, signature, named.hex() or commit.parents[-1])
 
 
-def _signed_bytes(tree: str, parents: Sequence[str], message: bytes) -> bytes:
+def _build_signed_bytes(tree: str, parents: Sequence[str], message: bytes) -> bytes:
     head = "".join([f"tree {tree}\n", *(f"parent {each}\n" for each in parents), "\n"])
     return build_typed_preimage("receipt", head.encode() + message)
 
 
 def are_identities_consistent(identities: Sequence[ReceiptIdentity]) -> bool:
-    """Return whether there is a signer, every issuer and key is valid, and no key is listed twice."""
+    """Return whether a receipt's list of ``identities`` is well formed: it is not empty, every issuer index and key
+    is valid, and no key is listed twice.
+    """
     issuers = [certificate.issuer for each in identities for certificate in each.certificates]
     return (
         max(issuers, default=0) < len(identities)
         and all(
-            len(each.key) == KEY_BYTES or not (each.key or principal.parse_public_key(each.name)) for each in identities
+            len(each.key) == PUBLIC_KEY_BYTES or not (each.key or principal.parse_public_key(each.name))
+            for each in identities
         )
         and len({each.principal for each in identities}) == len(identities)
     )
 
 
 def _is_receipt_consistent(receipt: Receipt) -> bool:
-    """Return whether every index in a receipt is valid, and nobody is listed twice and so could count twice."""
+    """Return whether every index in ``receipt`` is valid, and no identity or approver is listed twice, which could
+    make an approval count twice.
+    """
     approvers = [each.identity for each in receipt.approvals]
     return (
         are_identities_consistent(receipt.identities)

@@ -13,22 +13,26 @@ from cluster.agents.receipts.audit import AuditedHistory
 from cluster.agents.receipts.format import RawCommit, parse_commit
 
 RAW_OBJECT_VARIABLES = {"GIT_NO_REPLACE_OBJECTS": "1", "GIT_GRAFT_FILE": os.devnull, "GIT_NO_LAZY_FETCH": "1"}
-_COMMITS_AT_ONCE = 20_000
+_COMMITS_PER_GIT_CALL = 20_000
 
 
 async def list_default_revisions(folder: Path) -> list[str]:
-    """Return HEAD and the branches ``swoosh/merged`` of this repository and its remotes, as far as they exist."""
+    """List the revisions that `swoosh audit` examines by default: HEAD, and any branch ``swoosh/merged`` of the
+    repository in ``folder`` or of its remotes.
+    """
     git = Git(folder, variables=RAW_OBJECT_VARIABLES)
     patterns = (f"refs/heads/{DEFAULT_TARGET_BRANCH}", f"refs/remotes/*/{DEFAULT_TARGET_BRANCH}")
     branches = (await git("for-each-ref", "--format=%(refname:short)", *patterns)).split()
     return ["HEAD", *branches] if await git.resolve("HEAD") or not branches else branches
 
 
-async def read_history(folder: Path, revisions: Sequence[str]) -> AuditedHistory:
-    """Read the commits of these revisions. As in git, ``A..B`` leaves out the commits that A contains.
+async def read_audited_history(folder: Path, revisions: Sequence[str]) -> AuditedHistory:
+    """Read the commits of ``revisions`` from the repository in ``folder``.
+
+    As in git, ``A..B`` leaves out the commits that A contains.
 
     Raises:
-        GitError: a revision does not exist or is ambiguous, or a commit cannot be read.
+        GitError: A revision does not exist or is ambiguous, or a commit cannot be read.
     """
     git = Git(folder, variables=RAW_OBJECT_VARIABLES)
     tips, excluded = [], []
@@ -49,33 +53,37 @@ async def read_history(folder: Path, revisions: Sequence[str]) -> AuditedHistory
         "--",
     )
     listed = [line.split() for line in (await git(*arguments)).splitlines()]
-    commits = await read_commits(git, [each[0] for each in listed])
+    commits = await read_raw_commits(git, [each[0] for each in listed])
     cut = [commit for commit, *parents in listed if tuple(parents) != commits[commit].parents]
     return AuditedHistory(tips, commits, cut, excluded)
 
 
-async def read_commits(git: Git, names: Sequence[str]) -> dict[str, RawCommit]:
-    """Read these commits, and return them by id in the same order. Raise GitError if one cannot be read."""
+async def read_raw_commits(git: Git, names: Sequence[str]) -> dict[str, RawCommit]:
+    """Read the commits in ``names`` as git stores them, and return them by id in the same order.
+
+    Raise ``GitError`` if a commit cannot be read.
+    """
     commits: dict[str, RawCommit] = {}
-    for first in range(0, len(names), _COMMITS_AT_ONCE):
-        request = "".join(f"{each}\n" for each in names[first : first + _COMMITS_AT_ONCE])
+    for first in range(0, len(names), _COMMITS_PER_GIT_CALL):
+        request = "".join(f"{each}\n" for each in names[first : first + _COMMITS_PER_GIT_CALL])
         output = await git("cat-file", "--batch", send=request, **RAW_OBJECT_VARIABLES)
         commits.update((each.id, each) for each in _parse_commits(output.encode(errors="surrogateescape")))
     return commits
 
 
 async def _resolve_commit(git: Git, name: str, revision: str) -> str:
-    await _refuse_ambiguous(git, re.split(r"[~^:]|@\{", name)[0])
+    await _refuse_ambiguous_ref(git, re.split(r"[~^:]|@\{", name)[0])
     commit = await git.resolve(f"{name}^{{commit}}")
     if commit is None or commit.startswith("^"):
         raise GitError(f"{revision} names no commit of this repository; give a branch, a commit or a range A..B")
     return commit
 
 
-async def _refuse_ambiguous(git: Git, name: str) -> None:
-    """Raise GitError if a name matches several refs that point to different commits.
+async def _refuse_ambiguous_ref(git: Git, name: str) -> None:
+    """Raise ``GitError`` if ``name`` matches several refs that point to different commits.
 
-    Git prefers a tag to a branch, and cloning fetches tags. A tag named ``origin/main`` could make a range empty.
+    Git prefers a tag to a branch, and cloning fetches tags. So a tag named ``origin/main`` could make an audited range
+    empty.
     """
     refs = [f"refs/{kind}/{name}" for kind in ("tags", "heads", "remotes")]
     rows = (

@@ -1,8 +1,9 @@
 """Reads and registers the cluster's identities, with the certificates that vouch for them in receipts.
 
-A certificate is a signature on a key's name, roles and projects, made by whoever registers the key. It is sent as
-evidence with that step, and read back from the WAL of ``@cluster``. The WAL is never pruned and survives a restore, and
-nodes of every release store evidence. The proposal's own signature cannot serve, because the WAL lacks it.
+A certificate is a signature on a key's name, roles and projects, made by the key that registers it. The certificate is
+sent in the ``evidence`` field of the registering proposal, and read back from the WAL of ``@cluster``. That WAL is
+never pruned and survives a restore, and nodes of every release store the field. The proposal's own signature cannot
+serve as a certificate, because the WAL lacks it.
 """
 
 from __future__ import annotations
@@ -21,33 +22,42 @@ from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import Identity
 
-_ADDRESS = "ucxl://admin:admin@swoosh:certificate/{newest}/{key}/{signature}"
-_CERTIFICATE = re.compile(_ADDRESS.format(newest="[^/]+", key="([0-9a-f]{64})", signature="([0-9a-f]{128})"))
+_CERTIFICATE_ADDRESS_TEMPLATE = "ucxl://admin:admin@swoosh:certificate/{newest}/{key}/{signature}"
+_CERTIFICATE_ADDRESS_PATTERN = re.compile(
+    _CERTIFICATE_ADDRESS_TEMPLATE.format(newest="[^/]+", key="([0-9a-f]{64})", signature="([0-9a-f]{128})")
+)
 
 
 async def register_identity(
     client: Client, key: str, identity: Identity, propose: Callable[..., Awaitable[Outcome]]
 ) -> Outcome:
-    """Register a key, with a certificate that the client signs. ``propose`` works like ``Client.propose``."""
-    step = partial(propose, "IDENTITY_ADDED", inputs=_registration_inputs(key, identity))
+    """Register ``key`` with ``identity`` in the cluster, attaching a certificate that ``client`` signs.
+
+    ``propose`` sends the proposal, and takes the same arguments as ``Client.propose``.
+    """
+    step = partial(propose, "IDENTITY_ADDED", inputs=_build_registration_inputs(key, identity))
     return await propose_with_certificate(client, key, identity, step)
 
 
-def build_registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:
-    """Return the ``inputs`` and ``evidence`` for IDENTITY_ADDED, including the client's certificate for the key."""
-    return {"inputs": _registration_inputs(key, identity), "evidence": _sign_certificate(client, key, identity)}
+def build_identity_registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:
+    """Return the ``inputs`` and ``evidence`` of the proposal IDENTITY_ADDED for ``key``, including a certificate
+    that ``client`` signs.
+    """
+    return {"inputs": _build_registration_inputs(key, identity), "evidence": _sign_certificate(client, key, identity)}
 
 
-def _registration_inputs(key: str, identity: Identity) -> dict[str, Any]:
+def _build_registration_inputs(key: str, identity: Identity) -> dict[str, Any]:
     return {"principal": key, "name": identity.name, "roles": identity.roles, "projects": identity.projects}
 
 
 async def propose_with_certificate(
     client: Client, key: str, identity: Identity, step: Callable[..., Awaitable[Outcome]]
 ) -> Outcome:
-    """Propose a step of ``@cluster`` that gives a key this identity, with the client's certificate as evidence.
+    """Call ``step`` to propose a transition of ``@cluster`` that gives ``key`` the ``identity``, attaching the client's
+    certificate as ``evidence``.
 
-    A cluster may require either of two grammars for evidence. Reading which one could need a token, so both are tried.
+    A cluster may require either of two address grammars for ``evidence``. Reading that setting could need a token, so
+    both grammars are tried.
     """
     outcome = await step(project=CLUSTER, evidence=_sign_certificate(client, key, identity))
     if isinstance(outcome, Refused) and outcome.code == Code.MALFORMED:
@@ -58,30 +68,34 @@ async def propose_with_certificate(
 def _sign_certificate(
     client: Client, key: str, identity: Identity, grammar: AddressGrammar = AddressGrammar.GO
 ) -> list[str]:
-    """Sign a certificate for a key, and return it as the evidence of a step."""
+    """Sign a certificate for ``key`` and its ``identity``, and return the certificate in the form of a proposal's
+    ``evidence`` field.
+    """
     raw = principal.parse_public_key(key)
     if raw is None:
         return []  # the cluster refuses the step, and says why
-    signature = client.sign_statement(_identity_statement(principal.format_principal(raw), identity))
+    signature = client.sign_statement(_build_statement_for_identity(principal.format_principal(raw), identity))
     return [
-        _ADDRESS.format(newest="^^" if grammar is AddressGrammar.RUST else "*^", key=raw.hex(), signature=signature)
+        _CERTIFICATE_ADDRESS_TEMPLATE.format(
+            newest="^^" if grammar is AddressGrammar.RUST else "*^", key=raw.hex(), signature=signature
+        )
     ]
 
 
 async def read_identities(client: Client) -> dict[str, Identity]:
-    """Read all registered identities by principal, including revoked ones."""
+    """Read all identities that are registered in the cluster, including revoked identities, keyed by principal."""
     state = await client.state(CLUSTER, projection=["Identities"])
     return msgspec.convert(state.projection["Identities"]["Entries"] if state else {}, dict[str, Identity])
 
 
 class IdentityCache:
-    """A local copy of the cluster's identities and their certificates.
+    """Keeps a local copy of the cluster's identities and their certificates.
 
     While ``@cluster`` is unchanged, a refresh takes one small read.
 
     Attributes:
-        identities: the identities by principal, including revoked ones.
-        state_hash: the state hash of ``@cluster`` when they were read.
+        identities: It maps each principal to its identity, including revoked identities.
+        state_hash: It is the state hash of ``@cluster`` when the identities were read.
     """
 
     def __init__(self, client: Client) -> None:
@@ -113,12 +127,12 @@ class IdentityCache:
         """Return the name under which a key is registered, or the key itself if it is not registered."""
         return self.identities[key].name if key in self.identities else key
 
-    def certificates(self, key: str) -> Mapping[str, str]:
-        """Return {issuer: signature} for the valid certificates that others have signed for a key's current
-        identity.
+    def get_valid_certificates(self, key: str) -> Mapping[str, str]:
+        """Return the valid certificates that other keys have signed for the current identity of ``key``, as a
+        mapping from issuer to signature.
         """
         if key not in self._valid and key in self.identities:
-            statement = _identity_statement(key, self.identities[key])
+            statement = _build_statement_for_identity(key, self.identities[key])
             self._valid[key] = {
                 issuer: signature
                 for issuer, signature in self._signatures.get(key, ())
@@ -127,9 +141,10 @@ class IdentityCache:
         return self._valid.get(key, {})
 
     async def _read_certificates(self) -> None:
-        """Read the certificates from the new records of ``@cluster``.
+        """Read the certificates from the new WAL records of ``@cluster``.
 
-        Start over if the cluster was restored meanwhile, since the same numbers may then belong to other records.
+        Start again from the first record if the cluster was restored meanwhile, since the same sequence numbers may
+        then belong to other records.
         """
         cluster_id = (await self._client.health())["cluster_id"]
         if cluster_id != self._cluster_id:
@@ -137,7 +152,7 @@ class IdentityCache:
         try:
             async for record in self._client.wal(CLUSTER, start=self._next_record):
                 self._next_record = record["seq"] + 1
-                for match in filter(None, map(_CERTIFICATE.fullmatch, record["evidence"])):
+                for match in filter(None, map(_CERTIFICATE_ADDRESS_PATTERN.fullmatch, record["evidence"])):
                     self._signatures.setdefault(principal.CANONICAL_PREFIX + match[1], {})[
                         record["signer"], match[2]
                     ] = None
@@ -147,5 +162,5 @@ class IdentityCache:
             return  # a proxy may block this route; merging must continue without certificates
 
 
-def _identity_statement(key: str, identity: Identity) -> bytes:
+def _build_statement_for_identity(key: str, identity: Identity) -> bytes:
     return statements.build_identity_statement(key, identity.name, identity.roles, identity.projects)

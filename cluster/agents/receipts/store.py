@@ -1,7 +1,7 @@
 """Stores the receipts of changes on a git ref, and exchanges them with remotes.
 
 Each receipt is a file that is named after its hash. So two copies of the ref never conflict, and their merge has the
-files of both. Being stored here does not make a receipt trusted.
+files of both. A receipt is not trusted merely because the ref stores it.
 """
 
 from __future__ import annotations
@@ -12,17 +12,17 @@ from pathlib import Path
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.change_id import compute_fingerprints
-from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git, GitError, author_variables
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git, GitError, build_author_variables
 from cluster.agents.git.remote import RefUpdate
 from cluster.agents.receipts.change_format import Sign, StoredReceipt, parse_change_receipt, sign_change_receipt
 from cluster.agents.receipts.format import parse_receipt
-from cluster.agents.receipts.history import read_commits
+from cluster.agents.receipts.history import read_raw_commits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest_bytes
 
 RECEIPTS_REF = "refs/swoosh/receipts"
-_TRIES = 5
-_FILE_BYTES_MAX = 1 << 20
+_REF_UPDATE_TRIES = 5
+_RECEIPT_FILE_BYTES_MAX = 1 << 20
 
 
 class ReceiptStore:
@@ -30,10 +30,13 @@ class ReceiptStore:
 
     def __init__(self, repository: Path) -> None:
         self._repository = repository
-        self._git: Git = Branches(repository).git.with_variables(**author_variables(MERGER_NAME))
+        self._git: Git = Branches(repository).git.with_variables(**build_author_variables(MERGER_NAME))
 
     async def read(self) -> list[StoredReceipt]:
-        """Return all stored receipts. Skip a file that cannot be parsed, so that its change counts as not verified."""
+        """Return all stored receipts.
+
+        Skip a receipt file that cannot be parsed, so that an audit reports its change as not verified.
+        """
         tip, receipts = await self._git.resolve(RECEIPTS_REF), []
         for data in await self._git.read_blobs(await self._list_blobs(tip)) if tip else ():
             with suppress(Malformed):
@@ -41,9 +44,13 @@ class ReceiptStore:
         return receipts
 
     async def add(self, receipts: Sequence[bytes], merged: str | None = None) -> None:
-        """Store these receipt files. If they come from another clone, ``merged`` is the commit that has them there."""
-        files = "".join(map(_import_command, receipts))
-        for tries_left in reversed(range(_TRIES)):
+        """Store the receipt files in ``receipts``.
+
+        If they come from another clone, ``merged`` is the commit of that clone's receipts ref, which becomes a second
+        parent.
+        """
+        files = "".join(map(_format_fast_import_command, receipts))
+        for tries_left in reversed(range(_REF_UPDATE_TRIES)):
             tip = await self._git.resolve(RECEIPTS_REF)
             parents = (f"from {tip}\n" if tip else "") + (f"merge {merged}\n" if merged else "")
             committer = f"{MERGER_NAME} <{MERGER_NAME}{AGENT_EMAIL_SUFFIX}>"
@@ -56,9 +63,11 @@ class ReceiptStore:
             else:
                 return
 
-    async def add_merges(self, commits: Sequence[str], sign: Sign) -> None:
-        """Store receipts for a merger's merge commits, covering each change both as submitted and as merged."""
-        read = await read_commits(self._git, commits)
+    async def add_receipts_for_merges(self, commits: Sequence[str], sign: Sign) -> None:
+        """Store a receipt for each of a merger's merge ``commits``, covering the task's change both as it was
+        submitted and as it was merged.
+        """
+        read = await read_raw_commits(self._git, commits)
         merges = [each for each in read.values() if each.has_receipt and len(each.parents) > 1]
         branches, pairs = Branches(self._repository), []
         for merge in merges:
@@ -94,7 +103,7 @@ class ReceiptStore:
         """Push the local receipts to a remote. If the remote has other receipts, fetch those first."""
         shared = Branches(self._repository, remote).shared
         await shared.tips(RECEIPTS_REF)  # so that only the new ones are scanned
-        for tries_left in reversed(range(_TRIES)):
+        for tries_left in reversed(range(_REF_UPDATE_TRIES)):
             if not (tip := await self._git.resolve(RECEIPTS_REF)):
                 return
             try:
@@ -109,9 +118,9 @@ class ReceiptStore:
     async def _list_blobs(self, commit: str | None) -> set[str]:
         listed = await self._git.read_entries("ls-tree", "-r", "-z", "--long", commit) if commit else []
         rows = (each.partition("\t")[0].split() for each in listed)
-        return {blob for _, _, blob, size in rows if size.isdigit() and int(size) <= _FILE_BYTES_MAX}
+        return {blob for _, _, blob, size in rows if size.isdigit() and int(size) <= _RECEIPT_FILE_BYTES_MAX}
 
 
-def _import_command(data: bytes) -> str:
+def _format_fast_import_command(data: bytes) -> str:
     name = digest_bytes(data).hex()
     return f"M 100644 inline {name[:2]}/{name[2:]}\ndata {len(data)}\n{data.decode(errors='surrogateescape')}\n"

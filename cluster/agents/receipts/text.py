@@ -17,15 +17,15 @@ from cluster.agents.policy.submissions.findings import (
     sort_findings_by_weight,
 )
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_short_line
-from cluster.agents.receipts.audit import AuditResult, CommitOrigin, UnverifiedCommit
+from cluster.agents.receipts.audit import AuditResult, UnverifiedCommit, UnverifiedCommitOrigin
 from cluster.agents.receipts.changes import AuditedChange, UnverifiedStatus
 from cluster.agents.receipts.trust import ADMIN, AGENT, MERGING_ROLES, OPERATOR
 from cluster.agents.receipts.verify import ApprovalKind, AuditedApproval, AuditedMerge, AuditFailure, MergeParticipant
 from swoosh.principal import parse_public_key
 
 _OTHERS_SHOWN, _EXCEPTIONS_SHOWN, _FAULTS_SHOWN, _REASON_CHARS = 5, 20, 8, 400
-_UNSIGNED = "not signed: only the merger vouches for it"
-_EXCEPTIONS = {
+_UNSIGNED_REMARK = "not signed: only the merger vouches for it"
+_TITLE_BY_EXCEPTIONAL_STATUS = {
     UnverifiedStatus.CHANGED_MERGE: (
         "Merges that differ from git's own merge of their parents (see `git show --remerge-diff`)"
     ),
@@ -35,26 +35,26 @@ _EXCEPTIONS = {
     UnverifiedStatus.CONTEXT_DIFFERS: "Not verified, because the lines around the change differ, as after a rebase",
     UnverifiedStatus.SEVERAL_TASKS: "Not verified, because several tasks are in one commit",
 }
-_ORDINARY = {
+_TITLE_BY_ORDINARY_STATUS = {
     UnverifiedStatus.MERGE_NOT_COMPARED: "Merges that were not compared with git's own merge",
     UnverifiedStatus.NO_RECEIPT: "Other commits",
     UnverifiedStatus.CLEAN_MERGE: "Clean merges, which add nothing to their parents",
 }
-_REMARKS = {
+_REMARK_BY_APPROVAL_KIND = {
     ApprovalKind.OPERATOR: "operator",
     ApprovalKind.OPERATOR_OWN_WORK: "operator, approved their own work",
     ApprovalKind.OWN_WORK: "approved their own work",
     ApprovalKind.NO_ROLE: "does not count: neither agent nor operator",
 }
-HOW_TO_TRUST = (
+TRUST_INSTRUCTIONS = (
     "Ask the project's owner for the public key of an admin; do not take it from this history. Where `swoosh up` runs, "
     "`swoosh keys show .git/swoosh/key.pem` prints it.",
     "Then run `swoosh audit --trust KEY`, or keep the key: `git config --add swoosh.trust KEY`.",
 )
 
 
-def format_command(command: str) -> str:
-    """Return a command as one line. Its line breaks are shown as escapes, since they separate commands."""
+def format_command_on_one_line(command: str) -> str:
+    """Format the shell ``command`` as one short line. Show its line breaks as escapes, since they separate commands."""
     return to_short_line(command.strip().replace("\n", "\\n").replace("\r", "\\r"))
 
 
@@ -69,18 +69,22 @@ def format_audit(result: AuditResult, *, all_others: bool) -> Iterator[str]:
         _format_trust_advice(
             [*result.merges, *(each.merge for each in result.changes)], [each.signer for each in result.changes]
         ),
-        _format_gaps(result),
-        *_format_unverified_groups(result, _EXCEPTIONS, len(result.others) if all_others else _EXCEPTIONS_SHOWN),
+        _format_audit_gaps(result),
+        *_format_unverified_groups(
+            result, _TITLE_BY_EXCEPTIONAL_STATUS, len(result.others) if all_others else _EXCEPTIONS_SHOWN
+        ),
         _format_doubtful_work(receipts),
-        *_format_unverified_groups(result, _ORDINARY, len(result.others) if all_others else _OTHERS_SHOWN),
-        *(_format_entry(each, each.task, describe_merge(each)) for each in merges),
-        *(_format_entry(each, each.merge.task, _describe_change(each)) for each in result.changes),
+        *_format_unverified_groups(
+            result, _TITLE_BY_ORDINARY_STATUS, len(result.others) if all_others else _OTHERS_SHOWN
+        ),
+        *(_format_audit_entry(each, each.task, describe_audited_merge(each)) for each in merges),
+        *(_format_audit_entry(each, each.merge.task, _describe_change(each)) for each in result.changes),
     ]
     for index, lines in enumerate(filter(None, map(list, paragraphs))):
         yield from ["", *lines] if index else lines
 
 
-def _format_gaps(result: AuditResult) -> Iterator[str]:
+def _format_audit_gaps(result: AuditResult) -> Iterator[str]:
     if result.cut:
         yield (
             f"This clone is shallow: it lacks the history before {_format_commit_list(result.cut)}. "
@@ -91,7 +95,7 @@ def _format_gaps(result: AuditResult) -> Iterator[str]:
         yield f"Verified, but not in HEAD: {format_name_list(tasks, _EXCEPTIONS_SHOWN)}."
     if unchecked := [each.commit for each in result.changes if each.merge.check.command and not each.checked_at]:
         yield f"The check ran on another tree than that of {_format_commit_list(unchecked)}."
-    if older := [each.commit for each in result.others if each.origin is CommitOrigin.TASK_MERGE]:
+    if older := [each.commit for each in result.others if each.origin is UnverifiedCommitOrigin.TASK_MERGE]:
         yield f"These look like merges of tasks by a version that wrote no receipts: {_format_commit_list(older)}."
 
 
@@ -113,32 +117,37 @@ def _format_doubtful_work(receipts: Mapping[str, AuditedMerge]) -> Iterator[str]
         )
 
 
-def _format_entry(work: AuditedMerge | AuditedChange, task: str, facts: Mapping[str, str]) -> Iterator[str]:
+def _format_audit_entry(work: AuditedMerge | AuditedChange, task: str, facts: Mapping[str, str]) -> Iterator[str]:
     yield f"{work.commit[:SHORT_COMMIT_DIGITS]}  {to_short_line(task)}{'' if work.verified else '  FAILED'}"
     for label, text in facts.items():
         yield from (f"  {'' if index else label:13}{line}" for index, line in enumerate(text.split("\n")))
 
 
 def _describe_change(change: AuditedChange) -> dict[str, str]:
-    facts, check = describe_merge(change.merge), change.merge.check
+    facts, check = describe_audited_merge(change.merge), change.merge.check
     if change.checked_at and change.check_command:
         later = f"the tree of the later commit {change.checked_at[:SHORT_COMMIT_DIGITS]}"
         where = "this very tree" if change.checked_at == change.commit else later
-        facts["check"] = f"`{format_command(change.check_command)}` passed on {where}"
+        facts["check"] = f"`{format_command_on_one_line(change.check_command)}` passed on {where}"
     elif check.command:
         facts["check"] = (
-            f"`{format_command(check.command)}` passed on tree {check.tree[:SHORT_COMMIT_DIGITS]}, NOT ON THIS TREE"
+            f"`{format_command_on_one_line(check.command)}` passed on tree {check.tree[:SHORT_COMMIT_DIGITS]}, "
+            "NOT ON THIS TREE"
         )
     series = f", in {len(change.commits)} commits" if len(change.commits) > 1 else ""
-    return facts | {"change": f"{change.id[:SHORT_COMMIT_DIGITS]}{series}, signed by {_format_party(change.signer)}"}
+    return facts | {
+        "change": f"{change.id[:SHORT_COMMIT_DIGITS]}{series}, signed by {_format_participant(change.signer)}"
+    }
 
 
-def describe_merge(merge: AuditedMerge) -> dict[str, str]:
-    """Return labelled text that says who wrote, approved and merged the work, and how it was checked."""
-    submitter = _format_party(
-        merge.submitter, _format_role(merge.council_role), "" if merge.submission_signed else _UNSIGNED
+def describe_audited_merge(merge: AuditedMerge) -> dict[str, str]:
+    """Return a mapping from labels to texts that say who wrote, approved and merged the work of ``merge``, and how
+    the work was checked.
+    """
+    submitter = _format_participant(
+        merge.submitter, _format_role(merge.council_role), "" if merge.submission_signed else _UNSIGNED_REMARK
     )
-    earlier = [_format_party(each) for each in merge.authors if each != merge.submitter]
+    earlier = [_format_participant(each) for each in merge.authors if each != merge.submitter]
     before = f"; earlier attempts by {', '.join(earlier)}" if earlier else ""
     facts = {
         "written by": f"{submitter}, as {merge.submission[:SHORT_COMMIT_DIGITS]}{before}",
@@ -147,19 +156,21 @@ def describe_merge(merge: AuditedMerge) -> dict[str, str]:
         "findings": ";\n".join(map(format_finding, sort_findings_by_weight(merge.findings)))
         or ("none" if merge.runs else ""),
         "test runs": ";\n".join(format_evidence_runs(merge.runs)) if merge.runs else "",
-        "merged by": _format_party(merge.merger),
+        "merged by": _format_participant(merge.merger),
     }
     return {label: text for label, text in facts.items() if text}
 
 
-def _format_party(party: MergeParticipant, *remarks: str) -> str:
+def _format_participant(party: MergeParticipant, *remarks: str) -> str:
     notes = "; ".join(filter(None, ("" if party.known else "unknown key", *remarks)))
     return to_short_line(party.name) + (f" ({notes})" if notes else "")
 
 
 def _format_approver(approval: AuditedApproval) -> str:
     role = _format_role(approval.council_role)
-    return _format_party(approval.by, role, _REMARKS.get(approval.kind, ""), "" if approval.signed else _UNSIGNED)
+    return _format_participant(
+        approval.by, role, _REMARK_BY_APPROVAL_KIND.get(approval.kind, ""), "" if approval.signed else _UNSIGNED_REMARK
+    )
 
 
 def _format_role(role: str | None) -> str:
@@ -184,7 +195,7 @@ def _format_check(merge: AuditedMerge) -> str:
     check = merge.check
     if not check.command:
         return "none: the project had no check"
-    description = f"`{format_command(check.command)}` passed on tree {check.tree[:SHORT_COMMIT_DIGITS]}"
+    description = f"`{format_command_on_one_line(check.command)}` passed on tree {check.tree[:SHORT_COMMIT_DIGITS]}"
     if check.batch_size == 1:
         return description
     description += f", in a batch ({merge.batch_position} of {check.batch_size})"
@@ -223,10 +234,13 @@ def _format_failures(faults: Sequence[AuditFailure]) -> Iterator[str]:
 
 
 def _format_trust_advice(merges: Sequence[AuditedMerge], signers: Sequence[MergeParticipant]) -> Iterator[str]:
-    """Yield advice on how to trust the keys that the audit does not know. It never suggests a key as an admin's."""
+    """Yield advice on how the user can trust the keys that the audit does not know.
+
+    Never suggest trusting a key from the audited history as an admin.
+    """
     named = [*((each.merger, each.parties) for each in merges), *((each, [each]) for each in signers)]
     if any(not signer.known for signer, _ in named):
-        yield from HOW_TO_TRUST
+        yield from TRUST_INSTRUCTIONS
     roles = (AGENT, OPERATOR, *MERGING_ROLES)
     options = {
         f"--trust '{party.key}={','.join(dict.fromkeys(role for role in roles if role in party.roles))}'": None

@@ -1,8 +1,8 @@
 """Decides which of the keys in a receipt an audit trusts, and with which roles. This module is pure.
 
 Trust starts only from the keys that the user names. It passes from an admin to the keys that the admin has certified,
-and from a merger that is an admin to every key in its receipt. An invitation and an invited key pass it on only as far
-as swoosh/delegation.py allows. No key is trusted just because the history says so.
+and from a merger that is an admin to every key in its receipt. An invitation and an invited key pass trust on only as
+far as swoosh/delegation.py allows. No key is trusted just because the audited history says so.
 """
 
 from __future__ import annotations
@@ -16,19 +16,21 @@ from swoosh.proposal import CLUSTER
 
 ADMIN, OPERATOR, AGENT = "admin", "operator", "agent"
 MERGING_ROLES = ("proposer:execution", "proposer:*", OPERATOR)
-"""The roles with which the statechart lets a key report a merge."""
+"""The statechart lets a key report a merge if the key has one of these roles."""
 RECEIPT_ROLES = (ADMIN, AGENT, *MERGING_ROLES)
-"""The roles that matter in a receipt."""
+"""These are the roles of a key that matter when a receipt is verified."""
 
 Trust = Mapping[str, frozenset[str] | None]
 """Maps each trusted principal to the only roles with which it is trusted, or to None if it is trusted as an admin."""
 
 
-def parse_trust(texts: Sequence[str]) -> Trust:
-    """Parse the keys that the user trusts, each ``KEY`` or ``KEY=ROLE,ROLE``. A key may be just its 64 hex digits.
+def parse_trusted_keys(texts: Sequence[str]) -> Trust:
+    """Parse the keys that the user trusts, each written as ``KEY`` or ``KEY=ROLE,ROLE``.
+
+    A key may be just its 64 hex digits.
 
     Raises:
-        ValueError: one of them is not a public key.
+        ValueError: One of ``texts`` is not a public key.
     """
     trust: dict[str, frozenset[str] | None] = {}
     for text in texts:
@@ -47,10 +49,11 @@ def parse_trust(texts: Sequence[str]) -> Trust:
 
 
 def find_proven_roles(identities: Sequence[ReceiptIdentity], trust: Trust) -> dict[int, frozenset[str]]:
-    """Return {index: roles} for each of a receipt's identities that has a chain of trust to a trusted key.
+    """Map the index of each of a receipt's ``identities`` that has a chain of trust to a key in ``trust`` to its proven
+    roles.
 
-    The first identity is the merger. A key that is trusted as an admin gets the roles of an admin and of a merger, even
-    if the cluster gave it neither.
+    The first identity is the merger. A key that the user trusts as an admin gets the roles of an admin and of a merger,
+    even if the cluster gave it neither role.
     """
     proven: dict[int, frozenset[str]] = {}
     admins: list[int] = []
@@ -71,21 +74,26 @@ def find_proven_roles(identities: Sequence[ReceiptIdentity], trust: Trust) -> di
     issuers = list(proven)
     for issuer in issuers:  # this list grows too
         for index, each in enumerate(identities):
-            if _is_delegated(each, issuer, identities[issuer], proven[issuer]):
+            if _is_certified_by_delegate(each, issuer, identities[issuer], proven[issuer]):
                 proven[index] = proven.get(index, frozenset()) | {*each.roles}
                 if index not in issuers:
                     issuers.append(index)
     return proven
 
 
-def _is_delegated(identity: ReceiptIdentity, index: int, issuer: ReceiptIdentity, proven: frozenset[str]) -> bool:
-    """Return whether ``issuer``, an invitation or invited key with proven roles, has validly certified an identity."""
-    may_register = proven.issuperset(issuer.roles) and delegation.may_register(issuer, identity)
+def _is_certified_by_delegate(
+    identity: ReceiptIdentity, index: int, issuer: ReceiptIdentity, proven: frozenset[str]
+) -> bool:
+    """Return whether ``issuer``, an invitation or an invited key, has certified ``identity`` and was allowed to do so.
+
+    ``index`` is the issuer's position in the receipt, and ``proven`` holds the issuer's proven roles.
+    """
+    may_register = proven.issuperset(issuer.roles) and delegation.may_register_key(issuer, identity)
     return may_register and _has_certificate(identity, index, issuer.principal)
 
 
-def find_invitations(identities: Sequence[ReceiptIdentity]) -> dict[str, str]:
-    """Return {key: the invitation that has certified it} for the invited keys among a receipt's identities."""
+def map_keys_to_invitations(identities: Sequence[ReceiptIdentity]) -> dict[str, str]:
+    """Map each invited key among a receipt's ``identities`` to the invitation that has certified the key."""
     return {
         each.principal: issuer.principal
         for index, issuer in enumerate(identities)

@@ -1,6 +1,6 @@
 """Verifies the receipt of one merge commit against trusted keys. This module is pure.
 
-The types here are also the JSON output of `swoosh audit`.
+Its structs also define the JSON output of `swoosh audit`.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ import msgspec
 
 from cluster.agents.policy.submissions.approvals import APPROVALS_LOWERED_REASON_HASH
 from cluster.agents.receipts import format as receipts
-from cluster.agents.receipts.evidence import parse_evidence
+from cluster.agents.receipts.evidence import parse_evidence_trailer
 from cluster.agents.receipts.format import RawCommit, Receipt, ReceiptIdentity
 from cluster.agents.receipts.trust import (
     AGENT,
     MERGING_ROLES,
     OPERATOR,
     Trust,
-    find_invitations,
     find_proven_roles,
     has_roles_in,
+    map_keys_to_invitations,
 )
 from swoosh import statements
 from swoosh.errors import Malformed
@@ -30,12 +30,15 @@ from swoosh.hashing import HASH_PREFIX
 from swoosh.state import CheckOutcome, EvidenceRun, Finding
 
 APPROVE = "approve"
-_ROLE_TRAILERS = re.compile(r"^(Done|Approved)-by: (.+)\n\1-as: (.+)$", re.MULTILINE)
-"""Matches a name and its role in a council. The receipt's signature covers these trailers."""
+_COUNCIL_ROLE_TRAILERS_PATTERN = re.compile(r"^(Done|Approved)-by: (.+)\n\1-as: (.+)$", re.MULTILINE)
+"""Matches the two commit trailers that name an author or approver and its role in a council.
+
+The receipt's signature covers these trailers.
+"""
 
 
 class AuditFailureCode(StrEnum):
-    """The reason why a commit fails the audit."""
+    """Names the reason why a commit fails the audit."""
 
     MALFORMED = "malformed"
     ALTERED = "altered"
@@ -52,7 +55,7 @@ class AuditFailureCode(StrEnum):
 
 
 class AuditFailure(msgspec.Struct, frozen=True):
-    """One reason why a commit fails the audit."""
+    """Describes one reason why a commit fails the audit."""
 
     commit: str
     code: AuditFailureCode
@@ -60,7 +63,7 @@ class AuditFailure(msgspec.Struct, frozen=True):
 
 
 class MergeParticipant(msgspec.Struct, frozen=True):
-    """An author, approver or merger that a receipt names.
+    """Describes an author, approver or merger that a receipt names.
 
     Unless ``known`` is set, its key has no chain of trust to a trusted key, and its name and roles are unverified.
     """
@@ -72,26 +75,33 @@ class MergeParticipant(msgspec.Struct, frozen=True):
 
 
 class ApprovalKind(StrEnum):
-    """The kind of an approval, which determines whether it counts."""
+    """Names the kind of an approval in a receipt, which determines whether the approval counts in an audit."""
 
     INDEPENDENT = "independent"
     """The approver is an agent that wrote no part of the submission."""
     OPERATOR = "operator"
-    """The approver is an operator who wrote no part of the submission. That is sufficient by itself."""
+    """The approver is an operator who wrote no part of the submission. This one approval is enough to accept the
+    task.
+    """
     OPERATOR_OWN_WORK = "operator_own_work"
-    """The approver is an operator who is one of the authors. That is sufficient too."""
+    """The approver is an operator who is one of the submission's authors.
+
+    This one approval is still enough to accept the task.
+    """
     LOWERED = "lowered"
     """There was no review: `swoosh up` accepted the task because the user had lowered the number of approvals."""
     OWN_WORK = "own_work"
-    """The approver is an author who is not an operator. The audit fails."""
+    """The approver is one of the submission's authors and is not an operator. Such an approval makes the audit fail."""
     NO_ROLE = "no_role"
     """The approver was neither an agent nor an operator of the project at the merge. The approval does not count."""
 
 
 class AuditedApproval(msgspec.Struct, frozen=True):
-    """An approval of exactly the submitted commit. Unless it is ``signed``, only the merger vouches for it.
+    """Describes an approval of exactly the submitted commit.
 
-    ``council_role`` is the role in which a member of a council gave it.
+    Unless ``signed`` is set, only the merger vouches for the approval.
+
+    ``council_role`` is the approver's role if the approver is a member of a council.
     """
 
     by: MergeParticipant
@@ -102,7 +112,10 @@ class AuditedApproval(msgspec.Struct, frozen=True):
 
 
 class AuditedCheck(msgspec.Struct, frozen=True):
-    """The check that passed on ``tree`` for ``batch_size`` merges. ``command`` is empty if the project had none."""
+    """Describes the check that passed on ``tree`` for a batch of ``batch_size`` merges.
+
+    ``command`` is empty if the project had no check.
+    """
 
     number: int
     setup: str
@@ -113,9 +126,11 @@ class AuditedCheck(msgspec.Struct, frozen=True):
 
 
 class AuditedMerge(msgspec.Struct, frozen=True):
-    """A merge whose receipt matches its commit. It is ``verified`` if the audit has found no failure in it.
+    """Describes a merge commit whose receipt matches the commit.
 
-    ``checked_at`` is the commit that has the checked tree: this one, or a later one of its batch. It is None if the
+    ``verified`` says that the audit has found no failure in it.
+
+    ``checked_at`` is the commit that has the checked tree: this merge, or a later merge of its batch. It is None if the
     audited history lacks that commit. ``invited`` maps each invited key in the receipt to its invitation. ``findings``
     and ``runs`` are what the worker has reported with the submission. ``council_role`` is the submitter's role in a
     council.
@@ -143,23 +158,25 @@ class AuditedMerge(msgspec.Struct, frozen=True):
 
     @property
     def work(self) -> tuple[str, str, str]:
-        """The project, task and submitted commit, which are the same for every merge of one submission."""
+        """This is the tuple of project, task and submitted commit, which is the same for every merge of one
+        submission.
+        """
         return self.project, self.task, self.submission
 
     @property
     def parties(self) -> list[MergeParticipant]:
-        """Everybody who wrote, approved or merged the work."""
+        """These are all participants who wrote, approved or merged the work."""
         return [*self.authors, *(each.by for each in self.approvals), self.merger]
 
 
-def verify_merge(commit: RawCommit, trust: Trust) -> tuple[AuditedMerge | None, list[AuditFailure]]:
+def verify_merge_receipt(commit: RawCommit, trust: Trust) -> tuple[AuditedMerge | None, list[AuditFailure]]:
     """Verify a commit's receipt, and return the merge that it describes and any failures.
 
     The merge is None if the receipt is malformed, or does not match the commit.
     """
     try:
         receipt, covered, signature, submission = receipts.parse_receipt(commit)
-        findings, runs = parse_evidence(commit.message)
+        findings, runs = parse_evidence_trailer(commit.message)
     except Malformed as error:
         return None, [AuditFailure(commit.id, AuditFailureCode.MALFORMED, error.reason)]
     if not statements.verify(receipt.identities[0].principal, covered, signature.hex()):
@@ -176,7 +193,9 @@ def verify_merge(commit: RawCommit, trust: Trust) -> tuple[AuditedMerge | None, 
 
 
 def classify_approval(reason_hash: str, roles: Sequence[str], *, is_author: bool) -> ApprovalKind:
-    """Return the kind of an approval whose signer has these roles in the project."""
+    """Classify an approval by the hash of its reason, the approver's ``roles`` in the project, and whether the
+    approver is an author of the work.
+    """
     if is_author and OPERATOR not in roles:
         return ApprovalKind.OWN_WORK
     if reason_hash == APPROVALS_LOWERED_REASON_HASH:
@@ -187,13 +206,19 @@ def classify_approval(reason_hash: str, roles: Sequence[str], *, is_author: bool
 
 
 def are_approvals_sufficient(kinds: Sequence[ApprovalKind], required: int) -> bool:
-    """Return whether these approvals are sufficient to accept a task, by the same rule as on the board."""
+    """Return whether approvals of these ``kinds`` are enough to accept a task: one by an operator, or ``required``
+    independent approvals. The board uses the same rule.
+    """
     by_operator = ApprovalKind.OPERATOR in kinds or ApprovalKind.OPERATOR_OWN_WORK in kinds
     return by_operator or kinds.count(ApprovalKind.INDEPENDENT) >= required
 
 
 def resolve_participants(identities: Sequence[ReceiptIdentity], project: str, trust: Trust) -> list[MergeParticipant]:
-    """Return a receipt's identities with their roles in a project. The first one has signed the receipt."""
+    """Convert a receipt's ``identities`` to participants, with their roles in ``project`` and whether their keys are
+    trusted.
+
+    The first participant is the signer of the receipt.
+    """
     proven = find_proven_roles(identities, trust)
     return [
         MergeParticipant(
@@ -207,7 +232,9 @@ def resolve_participants(identities: Sequence[ReceiptIdentity], project: str, tr
 
 
 def find_signer_failures(signer: MergeParticipant, project: str) -> Iterator[tuple[AuditFailureCode, str]]:
-    """Yield the reasons why this key may not sign receipts for a project."""
+    """Yield the audit failures that apply if ``signer`` may not sign receipts for ``project``, each as a code and a
+    reason.
+    """
     if not signer.known:
         yield AuditFailureCode.UNKNOWN_KEY, f"signed by the unknown key {signer.key}, which calls itself {signer.name}"
     elif not set(signer.roles) & set(MERGING_ROLES):
@@ -217,7 +244,7 @@ def find_signer_failures(signer: MergeParticipant, project: str) -> Iterator[tup
 def _build_audited_merge(
     commit: RawCommit, receipt: Receipt, submission: str, parties: Sequence[MergeParticipant]
 ) -> AuditedMerge:
-    approvals, named = [], _ROLE_TRAILERS.findall(commit.message.decode(errors="replace"))
+    approvals, named = [], _COUNCIL_ROLE_TRAILERS_PATTERN.findall(commit.message.decode(errors="replace"))
     approver_roles = {name: role for step, name, role in named if step == "Approved"}
     for each in receipt.approvals:
         party, reason_hash = parties[each.identity], HASH_PREFIX + each.reason_hash.hex()
@@ -243,7 +270,7 @@ def _build_audited_merge(
         check=AuditedCheck(check.number, check.setup, check.command, check.tree.hex(), output_hash, check.size),
         batch_position=receipt.position,
         checked_at=commit.id if commit.tree == check.tree.hex() else None,
-        invited=find_invitations(receipt.identities),
+        invited=map_keys_to_invitations(receipt.identities),
         council_role=next((role for step, _, role in named if step == "Done"), None),
     )
 

@@ -22,20 +22,29 @@ from swoosh import principal, statements
 from swoosh.hashing import HASH_PREFIX, is_hex
 from swoosh.state import BoardTask, Check, Finding, TaskRules
 
-_SUBJECTS_MAX = 3
-_SECRET_NAME = r"(?:token|secret|passw(?:or)?d|passphrase|credentials?|(?<![a-z])(?:api)?key|(?<![a-z])(?:pass|auth))"
-_VALUE = r"""(?![$`]|"[$`])(?:"[^"]*"|'[^']*'|[^\s;&|)"']+)"""
-_LIKELY_SECRETS = (
-    re.compile(rf"({_SECRET_NAME}(?![a-z])[\w-]{{0,40}}=|--[\w-]{{0,40}}{_SECRET_NAME} +(?!-)){_VALUE}", re.IGNORECASE),
-    re.compile(r"(://)[^/\s@]+(?=@)"),
-    re.compile(rf"(\b(?:Bearer|Basic) +|(?:token|key): +){_VALUE}", re.IGNORECASE),
+_FINDING_SUBJECTS_PER_RECEIPT_MAX = 3
+_SECRET_OPTION_NAME_PATTERN = (
+    r"(?:token|secret|passw(?:or)?d|passphrase|credentials?|(?<![a-z])(?:api)?key|(?<![a-z])(?:pass|auth))"
 )
-"""These match values that commands pass as passwords. The log accepts them, but commit messages have more readers."""
+_SHELL_VALUE_PATTERN = r"""(?![$`]|"[$`])(?:"[^"]*"|'[^']*'|[^\s;&|)"']+)"""
+_COMMAND_SECRET_PATTERNS = (
+    re.compile(
+        rf"({_SECRET_OPTION_NAME_PATTERN}(?![a-z])[\w-]{{0,40}}=|--[\w-]{{0,40}}"
+        rf"{_SECRET_OPTION_NAME_PATTERN} +(?!-)){_SHELL_VALUE_PATTERN}",
+        re.IGNORECASE,
+    ),
+    re.compile(r"(://)[^/\s@]+(?=@)"),
+    re.compile(rf"(\b(?:Bearer|Basic) +|(?:token|key): +){_SHELL_VALUE_PATTERN}", re.IGNORECASE),
+)
+"""These patterns match passwords and tokens in a command line, which are masked in receipts.
+
+The replicated log accepts such values, but commit messages have more readers than the log.
+"""
 
 
 def mask_secrets(command: str) -> str:
     """Return a command with ``***`` in place of each likely secret."""
-    for pattern in _LIKELY_SECRETS:
+    for pattern in _COMMAND_SECRET_PATTERNS:
         command = pattern.sub(r"\1***", command)
     return get_secret_scanner().redact_text(command)
 
@@ -59,7 +68,10 @@ def build_receipt(
     check: BatchCheck,
     position: int,
 ) -> Receipt:
-    """Build the receipt for a task that the key ``merger`` merges while the rules require so many ``approvals``."""
+    """Build the receipt for the merge of the task ``name`` by the key ``merger``.
+
+    ``approvals`` is the number of approvals that the rules require at the time of the merge.
+    """
     authors = list(dict.fromkeys([task.owner, *(task.authors or ())]))
     verdicts = {key: each for key, each in task.verdicts.items() if each.verdict == APPROVE}
     keys, identities = _collect_identities([merger, *authors, *verdicts], registry)
@@ -67,11 +79,11 @@ def build_receipt(
     for key, verdict in verdicts.items():
         reason_hash, identity = statements.hash_free_text(verdict.reason), identities[keys.index(key)]
         statement = statements.verdict(project, name, task.commit, APPROVE, reason_hash)
-        signature = _signature_if_valid(key, statement, verdict.signature or "")
+        signature = _decode_signature_if_valid(key, statement, verdict.signature or "")
         given.append(ReceiptApproval(keys.index(key), bytes.fromhex(reason_hash.removeprefix(HASH_PREFIX)), signature))
         roles = identity.roles if has_roles_in(identity, project) else ()
         kinds.append(classify_approval(reason_hash, roles, is_author=key in authors))
-    submitted = _signature_if_valid(
+    submitted = _decode_signature_if_valid(
         task.owner, statements.build_submission_statement(project, name, task.commit), task.signature or ""
     )
     return Receipt(
@@ -90,36 +102,48 @@ def build_receipt(
 
 
 def build_receipt_evidence(task: BoardTask) -> ReceiptEvidence:
-    """Return the evidence for a task's receipt. Each finding keeps only its first subjects, to keep messages short."""
+    """Return the task's findings and test runs for its receipt.
+
+    Each finding keeps only its first few files or tests, so that commit messages stay short.
+    """
     findings = []
     for each in task.findings or ():
-        kept = tuple(map(mask_secrets, each.subjects[:_SUBJECTS_MAX]))
+        kept = tuple(map(mask_secrets, each.subjects[:_FINDING_SUBJECTS_PER_RECEIPT_MAX]))
         findings.append(Finding(each.kind, kept, each.more + len(each.subjects) - len(kept)))
     return ReceiptEvidence(tuple(findings), task.runs or ())
 
 
-def certificate_chain(key: str, registry: IdentityCache) -> tuple[ReceiptIdentity, ...]:
-    """Return the identity of a key, followed by those of the issuers that link it to an admin."""
+def build_certificate_chain(key: str, registry: IdentityCache) -> tuple[ReceiptIdentity, ...]:
+    """Return the identity of ``key``, followed by the identities of the issuers whose certificates link the key to
+    an admin.
+    """
     return _collect_identities([key], registry)[1]
 
 
 def list_uncertified_names(receipt: Receipt) -> list[str]:
-    """Return the names in a receipt for which neither an admin nor the merger vouches. An audit will not know them."""
+    """List the names of the identities in ``receipt`` for which neither an admin nor the merger vouches.
+
+    An audit will report their keys as unknown.
+    """
     if is_admin(receipt.identities[0]):
         return []
     return [each.name for each in receipt.identities if not each.certificates and not is_admin(each)]
 
 
-def _signature_if_valid(key: str, statement: bytes, signature: str) -> bytes:
-    """Return the signature as bytes, or no bytes if it is missing or invalid. The board does not verify it."""
+def _decode_signature_if_valid(key: str, statement: bytes, signature: str) -> bytes:
+    """Return the hex ``signature`` as bytes if it is a valid signature of ``statement`` by ``key``, and otherwise empty
+    bytes.
+
+    The signature is verified here because the board stores it without verifying it.
+    """
     return bytes.fromhex(signature) if statements.verify(key, statement, signature) else b""
 
 
 def _collect_identities(named: Sequence[str], registry: IdentityCache) -> tuple[list[str], tuple[ReceiptIdentity, ...]]:
-    """Return the ``named`` keys followed by the issuers of their certificates, and the identity of each key.
+    """Return the ``named`` keys followed by the issuers of their certificates, and the identity of each of those keys.
 
-    The first key is the merger's. A merger that is an admin vouches for the others by signing the receipt, so they need
-    no certificates.
+    The first named key is the merger's. If the merger is an admin, its signature on the receipt vouches for the other
+    keys, so they need no certificates.
     """
     keys = list(dict.fromkeys(named))
     vouched = keys[1:] if is_admin(_build_identity(keys[0], registry, ())) else []
@@ -128,7 +152,7 @@ def _collect_identities(named: Sequence[str], registry: IdentityCache) -> tuple[
     ]  # the merger's chain may lead there
     entries = []
     for key in keys:  # the list grows while it is walked
-        certificates = {} if key in vouched else registry.certificates(key)
+        certificates = {} if key in vouched else registry.get_valid_certificates(key)
         keys += [issuer for issuer in certificates if issuer not in keys]
         signed = [ReceiptCertificate(keys.index(issuer), bytes.fromhex(each)) for issuer, each in certificates.items()]
         entries.append(_build_identity(key, registry, signed))

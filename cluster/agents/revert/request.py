@@ -1,4 +1,7 @@
-"""Reverts a task in the user's repository. The commands and the page both use this module."""
+"""Reverts a merged task in the user's repository.
+
+The command `swoosh task revert` and the web page both use this module.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
 
-_NO_SANDBOX = (
+_NO_SANDBOX_WARNING = (
     "There is no sandbox, so the repository's commit hooks, if it has any, run with your rights on files that agents "
     "wrote. `swoosh doctor` says why there is none."
 )
@@ -24,11 +27,14 @@ _NO_SANDBOX = (
 async def revert_task(
     home: Home, board: Board, clock: Clock, task: str, reason: str, notify: Callable[[str], None]
 ) -> RevertResult:
-    """Revert a task in the name of the board's key. As in every action, secrets in the reason are replaced first."""
+    """Revert the merged ``task``, signing the steps with the key of the ``board``'s client.
+
+    Redact secrets in ``reason`` first, as every action of a person does.
+    """
     if (redacted := get_secret_scanner().redact_text(reason)) != reason:
         notify(SECRET_REDACTED_NOTICE)
     workspaces = WorkspaceFactory(
-        home, clock, await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: notify(_NO_SANDBOX))
+        home, clock, await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: notify(_NO_SANDBOX_WARNING))
     )
     reverter = Reverter(board, board.client.principal, GitMergeRepository(home, clock), workspaces)
     return await reverter.revert(task, redacted, notify)

@@ -1,8 +1,8 @@
 """Reverts a merged task through the merge queue, so that the revert is checked and gets a receipt.
 
 The revert is a separate task, which the user's key claims, submits and approves. Each step continues from the current
-state of the board, so the command can be repeated. If it is killed, its lease expires and an agent does the task
-instead.
+state of the board, so the revert command can be repeated. If the command is killed, its lease on the revert task
+expires, and an agent does that task instead.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.agents.git.command import author_variables, git
+from cluster.agents.git.command import build_author_variables, git
 from cluster.agents.interfaces import AgentIdentity, GateRefusal
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.trial_merges import TrialMerger
@@ -38,13 +38,18 @@ from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, TaskRules, TaskState
 
 LEASE_SECONDS = 120.0
-"""The commit exists before the task is claimed, so the lease only has to cover a push."""
-_COMMITS_MAX = 200
-"""The limit for reading history. It is more commits than any submission has."""
+"""The revert command claims its revert task for this many seconds.
+
+The revert commit is written before the task is claimed, so the lease only has to cover a push.
+"""
+_HISTORY_COMMITS_MAX = 200
+"""At most this many commits are read to find the work of a reverted task. That is more commits than any submission
+has.
+"""
 
 
 class RevertState(StrEnum):
-    """The state of a revert when the command ends."""
+    """Says how far a revert has come when the revert command ends."""
 
     QUEUED = "queued"
     MERGED = "merged"
@@ -53,7 +58,9 @@ class RevertState(StrEnum):
 
 
 class RevertResult(NamedTuple):
-    """The result of a revert: its state, the id of the reverting task if there is one, and a message for the user."""
+    """Holds the result of a revert: its state, the id of the reverting task if such a task exists, and a message
+    for the user.
+    """
 
     state: RevertState
     task: str | None
@@ -61,7 +68,7 @@ class RevertResult(NamedTuple):
 
 
 class _CommitRange(NamedTuple):
-    """The commits before and after the work of a task."""
+    """Holds the commits before and after the work of a task."""
 
     before: str
     after: str
@@ -72,7 +79,10 @@ class _NeedsAgent(Exception):
 
 
 class Reverter:
-    """Reverts tasks of one project, with the key of the board's client."""
+    """Reverts the merged tasks of one project.
+
+    It signs its steps with the key of the client through which it reaches the board.
+    """
 
     def __init__(self, board: Board, principal: str, repository: MergeRepository, workspaces: WorkspaceFactory) -> None:
         self._board, self._principal, self._repository, self._workspaces = board, principal, repository, workspaces
@@ -86,7 +96,7 @@ class Reverter:
             RepositoryError: git failed.
         """
         current = await self._board.read()
-        _require_merged(name, current)
+        _require_merged_task(name, current)
         revert_id = policy.find_revert_id(name, current.tasks)
         earlier = current.tasks.get(revert_id)
         if earlier is None or not earlier.is_finished:
@@ -95,22 +105,26 @@ class Reverter:
         if earlier and earlier.state == TaskState.MERGED:
             return RevertResult(RevertState.MERGED, revert_id, f"{name} is already reverted, by task {revert_id}.")
         result = (
-            await self._submit(name, revert_id, current, reason)
+            await self._submit_revert(name, revert_id, current, reason)
             if earlier is None or self._can_submit_for(earlier)
             else None
         )
-        return result or await self._approve(name, revert_id)
+        return result or await self._approve_revert(name, revert_id)
 
     def _can_submit_for(self, revert: BoardTask) -> bool:
-        """Return whether the command may make the submission for a revert task that already exists."""
+        """Return whether the revert command may submit work for the existing task ``revert``, because that task is
+        open, dropped, or claimed by the user's own key.
+        """
         if revert.state == TaskState.CLAIMED:
             return revert.owner == self._principal
         return revert.state in (TaskState.OPEN, TaskState.DROPPED)
 
-    async def _submit(self, name: str, revert_id: str, current: BoardSnapshot, reason: str) -> RevertResult | None:
-        """Make the revert commit, submit it, and return None.
+    async def _submit_revert(
+        self, name: str, revert_id: str, current: BoardSnapshot, reason: str
+    ) -> RevertResult | None:
+        """Write the commit that reverts the task ``name``, and submit it for the task ``revert_id``.
 
-        If nothing is submitted, return a result that says why.
+        Return None after a submission. If nothing is submitted, return a result that says why.
         """
         task, earlier = current.tasks[name], current.tasks.get(revert_id)
         rules = msgspec.structs.replace(current.rules, target=current.rules.target or DEFAULT_TARGET_BRANCH)
@@ -158,8 +172,11 @@ class Reverter:
         )
         return RevertResult(RevertState.NOT_NEEDED, None, message_text)
 
-    async def _approve(self, name: str, revert_id: str) -> RevertResult:
-        """Approve the revert if the user has submitted it. An agent's submission needs a review like any other."""
+    async def _approve_revert(self, name: str, revert_id: str) -> RevertResult:
+        """Approve the revert task's submission if the user's own key has made it, and return the state of the revert.
+
+        A revert that an agent has submitted needs a review, like any other submission.
+        """
         board = await self._board.read()
         revert = board.tasks[revert_id]
         if revert.state == TaskState.DONE and revert.owner == self._principal:
@@ -184,7 +201,7 @@ class Reverter:
         return Draft(transition, inputs, self._board.project)
 
     async def _propose_together(self, steps: list[Draft]) -> None:
-        """Propose these steps as one log entry, whatever else has happened on the board since it was read."""
+        """Propose ``steps`` as one log entry. The entry applies even if the board has changed since it was read."""
         if steps:
             for outcome in await self._board.client.batch(
                 [replace(steps[0], decided_on=GENESIS_STATE_HASH), *steps[1:]]
@@ -194,7 +211,10 @@ class Reverter:
     # --- git ----------------------------------------------------------------------------------------------------------
 
     async def _read_target_tip(self, name: str, task: BoardTask, rules: TaskRules) -> str:
-        """Return the target's newest commit. It must contain the task's merge, or the user's copy of its work."""
+        """Return the newest commit of the target branch.
+
+        Raise ``ValueError`` unless that commit contains the task's merge, or the user's copy of the task's work.
+        """
         repository, branch = self._repository, [*list_start_branches(rules), rules.target][0]
         tip = (await repository.tips(branch)).get(branch)
         if (
@@ -210,7 +230,9 @@ class Reverter:
         return tip
 
     async def _find_commit_range(self, name: str, task: BoardTask) -> _CommitRange | None:
-        """Return the range of the target's history that has a task's work, or None if it cannot be determined."""
+        """Return the range of commits on the target branch that holds the work of ``task``, or None if the range
+        cannot be determined.
+        """
         repository = self._repository
         if may_share_merge_commit(task):
             work = get_delivered_work(name, task)
@@ -237,21 +259,28 @@ class Reverter:
         """Return the range of commits, ending at ``last``, that a forge has made by squashing or rebasing a
         submission.
         """
-        submitted = _subjects(await self._repository.history(task.commit, without=[last.id], most=_COMMITS_MAX))
-        since = await self._repository.history(last.id, without=[task.commit], most=_COMMITS_MAX)
+        submitted = _list_commit_subjects(
+            await self._repository.history(task.commit, without=[last.id], most=_HISTORY_COMMITS_MAX)
+        )
+        since = await self._repository.history(last.id, without=[task.commit], most=_HISTORY_COMMITS_MAX)
         copies = since[-len(submitted) :]
-        if _subjects(copies) == submitted and copies[0].parents:
+        if _list_commit_subjects(copies) == submitted and copies[0].parents:
             return _CommitRange(copies[0].parents[0], last.id)
-        is_squashed = set(submitted).isdisjoint(_subjects(since[:-1]))  # else rebased, with commits of other people
+        is_squashed = set(submitted).isdisjoint(
+            _list_commit_subjects(since[:-1])
+        )  # else rebased, with commits of other people
         return _CommitRange(last.parents[0], last.id) if is_squashed else None
 
     async def _find_submitted_commits(self, name: str, task: BoardTask) -> _CommitRange | None:
-        """Return the range of a submission's commits: those since its attempt began, or else those naming the task."""
+        """Return the range of the commits that ``task`` has submitted, or None if the range cannot be determined.
+
+        Use the commits since the base of the task's last attempt, or else the commits whose messages name the task.
+        """
         if (base := find_latest_attempt_base(task)) and await self._repository.fetch_if_missing(base):
             return _CommitRange(
                 await git(self._workspaces.home.git_folder, "merge-base", base, task.commit), task.commit
             )
-        for commit in reversed(await self._repository.history(task.commit, most=_COMMITS_MAX)):
+        for commit in reversed(await self._repository.history(task.commit, most=_HISTORY_COMMITS_MAX)):
             if f"Task: {name}" not in commit.message.splitlines() or len(commit.parents) > 1:
                 return None if commit.id == task.commit else _CommitRange(commit.id, task.commit)
         return None
@@ -271,10 +300,10 @@ class Reverter:
         if undone.tree == await self._repository.tree(tip):
             return None
         arguments = ("commit-tree", undone.tree, "-p", tip)
-        return await git(self._workspaces.home.git_folder, *arguments, send=message, **author_variables(author))
+        return await git(self._workspaces.home.git_folder, *arguments, send=message, **build_author_variables(author))
 
 
-def _require_merged(name: str, board: BoardSnapshot) -> None:
+def _require_merged_task(name: str, board: BoardSnapshot) -> None:
     if name not in board.tasks:
         raise ValueError(f"there is no task {name}; `swoosh tasks --all` lists them")
     task = board.tasks[name]
@@ -288,7 +317,7 @@ def _require_merged(name: str, board: BoardSnapshot) -> None:
         raise ValueError(f"task {name} is {task.state}, and only a merged task can be reverted{advice}")
 
 
-def _subjects(commits: list[HistoryCommit]) -> list[str]:
+def _list_commit_subjects(commits: list[HistoryCommit]) -> list[str]:
     return [each.subject for each in commits]
 
 

@@ -1,4 +1,6 @@
-"""Works out what an agent may use for one job, and tells it so at the end of its prompt."""
+"""Works out which commands and folders an agent may use for one job, and describes that access at the end of the
+agent's prompt.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +17,9 @@ from swoosh.state import AttemptRole
 
 
 def choose_offered_shell_access(check: str, *, is_untrusted: bool, allows_commands: bool) -> ShellAccess:
-    """Return the shell access that SWOOSH grants.
+    """Return the level of shell access that SWOOSH grants to an agent for a task.
 
-    The agent's own defaults, and the flags that its user has added, may differ.
+    The agent program's own defaults, and the flags that the user has added to it, may lead to different access.
     """
     if is_untrusted:
         return ShellAccess.CHECK if check else ShellAccess.NONE
@@ -25,9 +27,9 @@ def choose_offered_shell_access(check: str, *, is_untrusted: bool, allows_comman
 
 
 async def build_agent_access(shell: ShellAccess, checkout: Path | None, workspace: Workspace) -> AgentAccess:
-    """Determine what an agent may use in the workspace.
+    """Determine the commands, folders and variables that an agent may use in ``workspace``.
 
-    The project's tools are detected from the user's ``checkout``, so that no submission can add any.
+    The project's tools are detected from the user's ``checkout``, so that an agent's work cannot add allowed tools.
     """
     tools: tuple[str, ...] = ()
     if shell is ShellAccess.TOOLS:
@@ -39,7 +41,10 @@ async def build_agent_access(shell: ShellAccess, checkout: Path | None, workspac
 
 
 async def _list_tracked_files(git: Git) -> list[str]:
-    """List the tracked files. Fall back to HEAD for a bare repository, which has no index, and perhaps no commit."""
+    """List the files that the repository tracks.
+
+    A bare repository has no index, so list the files of HEAD instead, or nothing if there is no commit yet.
+    """
     if (paths := await git.read_entries("ls-files", "-z")) or not await git.resolve("HEAD"):
         return paths
     return await git.read_entries("ls-tree", "-r", "-z", "--name-only", "HEAD")
@@ -48,8 +53,9 @@ async def _list_tracked_files(git: Git) -> list[str]:
 def format_access_notes(
     job: AgentJob, shell: ShellAccess, tools: Sequence[str], replaced_settings: Sequence[str]
 ) -> Iterator[str]:
-    """Yield the prompt's paragraphs about what an agent with the access ``shell`` may run, and about replaced
-    settings.
+    """Yield the prompt's paragraphs that say which commands an agent with the access ``shell`` may run.
+
+    Also name the ``replaced_settings``, the workspace's settings files that were replaced with the user's versions.
     """
     if job.plan_file and (workers := _describe_shell_access(shell, tools)):
         yield f"Plan no task that needs more than its agent can do. The agents that do the tasks {workers}"

@@ -1,17 +1,17 @@
-"""Implements one attempt at one task, from its claim to its end. `swoosh agent` and MCP both use only this.
+"""Implements one attempt at one task, from its claim to its end. `swoosh agent` and MCP both use this implementation.
 
 The order of the steps keeps work safe:
-
 1. The workspace is saved to the user's repository.
 2. The work is published on the task's branch, but only right after a heartbeat has shown that the claim still holds.
-   Otherwise it goes on a separate branch. The branch of a pull request is left to the helper that delivers.
+   Otherwise it goes on a separate branch. The branch of a pull request is left to the merger.
 3. The board is told, so the next agent finds the branch.
 4. The workspace is deleted, but only if everything in it was published.
 
 Work that may not be pushed, or that the remote refuses, counts as published once the repository has kept it for the
-next attempt. If it is finished, it is submitted all the same, and pusher.py pushes it later.
+next attempt. If that work is finished, it is submitted all the same, and pusher.py pushes it later.
 
-A person who stops a task ends its claim before any of this. The next attempt then waits a moment for that work.
+If a person stops a task, its claim ends before any of these steps. The next attempt then waits a moment for the stopped
+attempt's work.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial, reduce
 
-from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, Examiner
+from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, SubmissionExaminer
 from cluster.agents.evidence.policy import conclusions
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.git.remote import ContentRefused, NotPushed, PushWithheld
 from cluster.agents.interfaces import (
+    AgentExecution,
     AgentIdentity,
-    Execution,
     ForgeHistory,
     GateRefusal,
     Repository,
@@ -47,7 +47,7 @@ from cluster.agents.policy.submissions.findings import format_finding
 from cluster.agents.policy.submissions.gate_rules import limit_board_notes
 from cluster.agents.policy.tasks.unmerged_dependencies import (
     LISTED_DEPENDENCIES_MAX,
-    DeliveredWork,
+    PullRequestCommitRange,
     list_delivered_dependency_work,
     list_unmerged_dependencies,
 )
@@ -55,7 +55,7 @@ from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, sa
 from cluster.agents.runner.connection import AgentConnection
 from cluster.agents.runner.requests import RequestRelay
 from cluster.agents.runner.supervisor import SUPERVISION_POLL_SECONDS
-from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by_guard
 from swoosh import budgets, limits
 from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import BoardSnapshot, Ending, Report
@@ -100,7 +100,8 @@ class ClaimLost(StepNotAccepted):
 
 
 class MessageUnread(StepNotAccepted):
-    """Signals that the board refuses a submission until the agent has received the newest message.
+    """Signals that the board refuses a submission because the agent has not received a person's newest message about
+    the task.
 
     The agent still holds the task.
     """
@@ -108,9 +109,10 @@ class MessageUnread(StepNotAccepted):
 
 @dataclass(frozen=True, slots=True)
 class PublishedWork:
-    """Holds saved work and the branch that contains it.
+    """Holds an attempt's saved work and the branch on which it was published.
 
-    The branch is None if there was nothing new, or if the work was ``not_pushed``.
+    ``branch`` is None if there was nothing new to publish, or if the push did not happen, in which case ``not_pushed``
+    says why.
     """
 
     saved: SavedWork
@@ -119,9 +121,12 @@ class PublishedWork:
 
 
 class TaskAttempt:
-    """Manages a claim on the task ``name``, and its workspace. ``board`` was read after the claim.
+    """Manages an agent's claim on the task ``name``, and the attempt's workspace.
 
-    Steps raise ``ClaimLost`` or ``StepNotAccepted``, and calls to the repository raise ``RepositoryError``.
+    ``board`` is a snapshot from after the claim.
+
+    Methods that propose steps to the board may raise ``ClaimLost`` or ``StepNotAccepted``, and methods that use the
+    repository may raise ``RepositoryError``.
     """
 
     def __init__(
@@ -132,7 +137,7 @@ class TaskAttempt:
         self.number, self.merges = self.task.claims, scheduler.count_finished_tasks(board)
         self.started_ms = connection.now_ms
         self.workspace: Workspace | None = None
-        self.executions: list[Execution] = []
+        self.executions: list[AgentExecution] = []
         """The runs of the agent's program that SWOOSH has started: the first one, and its follow-ups."""
         self.requests = RequestRelay(connection, name)
         self.messages = 0
@@ -158,7 +163,10 @@ class TaskAttempt:
         return cls(agent, connection, repository, name, await _claim_task(agent, connection, name))
 
     async def claim_again(self) -> None:
-        """Take the task back after the lease has ended, if nobody else has. The workspace stays as it is."""
+        """Claim the task again after the claim's lease has expired, provided that nobody else has claimed it.
+
+        The workspace stays as it is.
+        """
         self.number = (await _claim_task(self._agent, self._connection, self.name)).tasks[self.name].claims
 
     @property
@@ -173,7 +181,10 @@ class TaskAttempt:
         return supervision.RunningAttempt(self.name, self.number, usage, self.messages, self.requests.pending_number)
 
     async def open_workspace(self) -> Workspace:
-        """Create the workspace. Leave out earlier work that a reset of the target has discarded."""
+        """Create the attempt's workspace, with any earlier work on the task.
+
+        Leave out earlier work that a reset of the target branch has discarded.
+        """
         self.wrote = self._wrote_earlier
         await self._wait_for_stopped_work()
         queue, rules = (await self._connection.read_snapshot()).queue, self.board.rules
@@ -187,7 +198,9 @@ class TaskAttempt:
         return self.workspace
 
     async def reopen_on_latest_target(self, saved: SavedWork) -> Workspace:
-        """Move saved work to a new workspace on the target's newest commit, where its conflicts are marked."""
+        """Move the ``saved`` work to a new workspace on the target branch's newest commit, with any conflicts
+        marked in the files.
+        """
         await self.publish(saved)
         self.earlier_bases.append(saved.base)
         self._wrote_earlier = self.wrote
@@ -196,9 +209,10 @@ class TaskAttempt:
         return await self.open_workspace()
 
     def _build_forge_history(self) -> ForgeHistory | None:
-        """Collect the task's history at the forge, or return None if it has none and no forge merges.
+        """Collect what the workspace must know about the task's pull request and about its dependencies at the forge.
 
-        A person is asked only once about a missing merge, since a squash may have brought in its work.
+        Return None if the task has no pull request and the project does not use pull requests. Leave out a dependency's
+        merge about which a person has already been asked, since a squash may have brought in its work.
         """
         task, rules, delivered = self.task, self.board.rules, get_delivered_commit(self.task)
         if not rules.delivery:
@@ -217,10 +231,10 @@ class TaskAttempt:
             self._list_unmerged_dependencies() if rules.delivery.stacks else (),
         )
 
-    def _list_unmerged_dependencies(self) -> tuple[DeliveredWork, ...]:
+    def _list_unmerged_dependencies(self) -> tuple[PullRequestCommitRange, ...]:
         """Return the unmerged work that the task builds on, according to the newest board.
 
-        Raise ``UnusableDependencies`` if some of it is in no open pull request.
+        Raise ``UnusableDependencies`` if an unmerged dependency has no open pull request.
         """
         tasks = self._connection.latest_snapshot.board.tasks
         dependencies = list_unmerged_dependencies(self.name, tasks)
@@ -231,7 +245,10 @@ class TaskAttempt:
         return list_delivered_dependency_work(dependencies, tasks)
 
     def build_blocked_ending(self, error: UnusableDependencies) -> Ending:
-        """Build the ending of an attempt that cannot begin. No agent has run, and none will before the next merge."""
+        """Build the "blocked" outcome of an attempt that cannot begin because of unusable dependencies.
+
+        No agent has run, and the task waits until the next merge.
+        """
         return Ending(AttemptOutcome.BLOCKED, sanitize_head(str(error)), until_merges=self.merges + 1)
 
     def _list_earlier_bases(self) -> tuple[str, ...]:
@@ -240,7 +257,10 @@ class TaskAttempt:
         return tuple(sorted(each for each in {*bases, *self.earlier_bases, self.task.base} if each))
 
     async def _wait_for_stopped_work(self) -> None:
-        """After a quick retry, give the stopped agent time to save its work. It may be on another machine."""
+        """If the task's previous attempt was just stopped, wait briefly until its agent has saved its work.
+
+        That agent may run on another machine.
+        """
         connection, task = self._connection, self.task
         deadline = (
             connection.clock.monotonic() + supervision.STOPPED_WORK_SAVE_WAIT_MS / 1000
@@ -252,7 +272,9 @@ class TaskAttempt:
             task = (await connection.read_board()).tasks[self.name]
 
     async def send_heartbeat(self, note: str = "") -> None:
-        """Renew the lease, report the usage and the messages read so far, and show ``note`` beside the task."""
+        """Renew the claim's lease, report the attempt's usage and the messages read so far, and show ``note``
+        beside the task on the board.
+        """
         connection, usage, messages = self._connection, sum_execution_usage(self.executions), self.messages
         withdraws = self.requests.is_withdrawn
         renew = partial(connection.board.renew, self.name, usage=usage, messages=messages, withdraws=withdraws)
@@ -262,12 +284,14 @@ class TaskAttempt:
         raise_unless_accepted(outcome)
         self._reported_usage, self._reported_messages = usage, messages
         if withdraws:
-            self.requests.clear_withdrawn()
+            self.requests.clear_withdrawn_request()
 
     @property
     def needs_early_heartbeat(self) -> bool:
-        """Return whether the next heartbeat should be sent early, because of a message, a withdrawn request, or a
-        budget.
+        """Return whether the next heartbeat should be sent early.
+
+        That is so if the agent has read a new message, has withdrawn a request, or has unreported usage that matters
+        for a budget.
         """
         if self.messages > self._reported_messages or self.requests.is_withdrawn:
             return True
@@ -287,9 +311,10 @@ class TaskAttempt:
         return self._saved
 
     async def update_lock_files(self, saved: SavedWork) -> SavedWork | GateRefusal:
-        """Update the lock files of finished work to fit its manifests, and return the saved result.
+        """Update the lock files in the ``saved`` work to match its manifests, and install the packages in the
+        workspace.
 
-        Also install the packages in the workspace.
+        Return the work as saved afterwards, or a refusal if the package manager has failed.
         """
         if self.workspace is None or saved.problems:
             return saved
@@ -325,11 +350,12 @@ class TaskAttempt:
         )
 
     async def test_submission(
-        self, examiner: Examiner, saved: SavedWork, submission: Submission
+        self, examiner: SubmissionExaminer, saved: SavedWork, submission: Submission
     ) -> Submission | ExaminationFailure:
-        """Test the submission, and return it with its evidence.
+        """Run the project's check and the task's acceptance command on ``submission``, and return the submission with
+        the resulting findings and test runs.
 
-        Return the failure if it fails the check or its acceptance command.
+        Return the failure instead if either command fails.
         """
         work = self.build_examined_work(saved, submission)
         results = await examiner.examine(work)
@@ -365,32 +391,36 @@ class TaskAttempt:
         return sorted({*saved.ignored, *list_still_missing_sources(earlier, changed)})
 
     async def count_failed_try(self, reason: str) -> bool:
-        """Count a failed try, and keep the claim.
+        """Record a failed try of the task on the board while keeping the claim, so that the agent can fix its work.
 
-        Return False if it was the last try, or if the statechart is too old for that.
+        Return False if the board refuses, because the task has no further try or because the statechart is too old for
+        this step.
         """
         send_back = partial(self._connection.board.send_back, self.name)
         outcome = await self._connection.propose_step_with_text(lambda text, key: send_back(text, idem_key=key), reason)
-        if is_refused_by(outcome, "task_held") or not (
-            is_chart_too_old(outcome) or is_refused_by(outcome, "another_try_left")
+        if is_refused_by_guard(outcome, "task_held") or not (
+            is_chart_too_old(outcome) or is_refused_by_guard(outcome, "another_try_left")
         ):
             raise_unless_accepted(outcome)
         return isinstance(outcome, Accepted)
 
     async def publish(self, saved: SavedWork, submission: Submission | None = None) -> str | None:
-        """Put saved work on the task's branch, and return the branch.
+        """Put the ``saved`` work on the task's branch, and return the branch's name, or None if nothing was pushed.
 
         Raises:
-            ContentRefused: the remote does not take the submission.
+            ContentRefused: The remote refuses the commits of ``submission``.
         """
         await self.send_heartbeat()
         branch = await self._publish_to_repository(saved, submission, owner=True)
         if submission and self.workspace and saved == self._saved:  # the agent goes on if the board refuses it
-            self.workspace.note_submission(saved, submission.commit)
+            self.workspace.record_published_submission(saved, submission.commit)
         return branch
 
     async def publish_on_separate_branch(self, saved: SavedWork) -> str | None:
-        """Put saved work on a separate branch, since somebody else may hold the task, and return that branch."""
+        """Put the ``saved`` work on a separate branch instead of the task's branch, and return that branch's name.
+
+        This is for an attempt that has lost its claim, since another agent may now hold the task.
+        """
         if self._published is not None and self._published.saved == saved:
             return self._published.branch
         return await self._publish_to_repository(saved, None, owner=False)
@@ -418,15 +448,19 @@ class TaskAttempt:
 
     @property
     def unpushed_reason(self) -> str | None:
-        """Return where the work is and why, if it was not pushed when it was last published."""
+        """This is a message that says on which machine the attempt's work stays and why it was not pushed, or None
+        unless the last push failed or was withheld.
+        """
         error = self._published.not_pushed if self._published else None
         if error is None:
             return None
         return f"the work is not pushed, and stays on {self._repository.machine}: {to_one_line(error.reason)}"
 
     def _apply_push_failure(self, work: Submission) -> tuple[Submission, Unpushed | None]:
-        """Return the submission with the holds that the push scan added, and the details for the board if it was
-        not pushed.
+        """Add the result of a withheld or refused push to the submission ``work``.
+
+        Return the submission with any holds from the push scan, and the details of the missing push for the board, or
+        None if the work was pushed.
         """
         error = self._published.not_pushed if self._published and work.commit else None
         if error is None:
@@ -442,9 +476,9 @@ class TaskAttempt:
         return self.workspace is None or (self._published is not None and self._published.saved == self._saved)
 
     async def close_workspace(self) -> None:
-        """Delete the workspace, unless it holds work that is not on a branch.
+        """Delete the attempt's workspace, unless the workspace holds work that is not on a branch.
 
-        In that case, ``Repository.recover`` later saves and deletes it.
+        Such a workspace is left for ``Repository.recover``, which later saves and deletes it.
         """
         if self.workspace is not None and self.is_published:
             workspace, self.workspace = self.workspace, None
@@ -453,10 +487,13 @@ class TaskAttempt:
     # --- the end ------------------------------------------------------------------------------------------------------
 
     async def submit(self, submission: Submission | None, branch: str | None, note: str, evidence: str = "") -> None:
-        """Submit published work, or the address of a result that is not in the repository.
+        """Submit the attempt's result to the board.
+
+        The result is either the published ``submission``, or ``evidence``, the address of a result outside the
+        repository.
 
         Raises:
-            MessageUnread: a message has arrived that the agent has not received.
+            MessageUnread: A message has arrived that the agent has not received.
         """
         work, unpushed = self._apply_push_failure(submission or Submission(commit="", size=""))
         board, step, report = self._connection.board, self._connection.propose_step, self._build_report()
@@ -476,12 +513,12 @@ class TaskAttempt:
             reason = f"{work.holds[0]}; it cannot be held for a person's approval: {explain_unaccepted_step(outcome)}"
             await self.give_back(outcomes.build_failed_ending(reason))
             raise StepNotAccepted(Refused(outcome.code, (reason,)))
-        if isinstance(outcome, Refused) and is_refused_by(outcome, "messages_read"):
+        if isinstance(outcome, Refused) and is_refused_by_guard(outcome, "messages_read"):
             raise MessageUnread(outcome)
         raise_unless_accepted(outcome)
 
     async def give_back(self, ending: Ending) -> None:
-        """Give the task back, and record how the attempt ended."""
+        """Return the task to the board without a submission, and record how the attempt ended."""
         board, take = self._connection.board, self._connection.propose_step_with_text
         if (why := self.unpushed_reason) and ending.outcome != AttemptOutcome.QUESTION:
             ending = ending._replace(reason=sanitize_head(f"{ending.reason}\nNote that {why}", limits.TEXT_CHARS_MAX))
@@ -494,9 +531,9 @@ class TaskAttempt:
         raise_unless_accepted(outcome)
 
     async def report_lost_claim(self, *, slept: bool) -> None:
-        """Complete the record of an attempt that has lost its claim.
+        """Complete the board's record of an attempt that has lost its claim.
 
-        If the machine slept, it does not count as a failed attempt.
+        If the machine ``slept`` during the attempt, the lost claim does not count as a failed attempt.
         """
         cause = AttemptCause.SLEEP if slept else ""
         ending = Ending(AttemptOutcome.INTERRUPTED, "the agent had lost its claim", cause)
@@ -507,11 +544,14 @@ class TaskAttempt:
     def _build_report(self) -> Report:
         base = self.workspace.base if self.workspace else ""
         report = Report(self.number, base, self.merges, self.wrote, messages=self.messages, kind=self._agent.kind)
-        return complete_report(self.executions, report)
+        return add_execution_results_to_report(self.executions, report)
 
 
 def get_delivered_commit(task: BoardTask) -> str | None:
-    """Return the commit that was pushed to the task's pull request, if that is open or could be reopened."""
+    """Return the commit that SWOOSH last pushed to the task's pull request.
+
+    Return None if the task has no pull request, or if the pull request is merged.
+    """
     return (
         task.pull_request.last_pushed_commit
         if task.pull_request and task.pull_request.state != PullState.MERGED
@@ -519,13 +559,16 @@ def get_delivered_commit(task: BoardTask) -> str | None:
     )
 
 
-def sum_execution_usage(executions: Sequence[Execution]) -> Usage:
+def sum_execution_usage(executions: Sequence[AgentExecution]) -> Usage:
     """Return the total usage of these runs."""
     return reduce(budgets.add_usage, (each.usage for each in executions), Usage())
 
 
-def complete_report(executions: Sequence[Execution], report: Report) -> Report:
-    """Add to the report the usage of these runs, and the transcript of the first run, which its follow-ups continue."""
+def add_execution_results_to_report(executions: Sequence[AgentExecution], report: Report) -> Report:
+    """Return ``report`` with the total usage of ``executions`` and the hash of their transcript.
+
+    Follow-up runs continue the transcript of the first run, so there is only one transcript.
+    """
     transcript = executions[0].transcript_hash if executions else ""
     return report._replace(usage=sum_execution_usage(executions), transcript=transcript)
 
@@ -539,8 +582,9 @@ async def record_attempt(
     ending: Ending,
     report: Report,
 ) -> None:
-    """Record an attempt that does not change its task's state. Ignore a refusal, since nothing depends on the
-    record.
+    """Record on the board an attempt or review that does not change its task's state.
+
+    Ignore a refusal, since nothing depends on the record.
     """
     report = report._replace(kind=agent.kind)
     await connection.propose_step_with_text(
@@ -568,4 +612,4 @@ async def _claim_task(agent: AgentIdentity, connection: AgentConnection, name: s
 def raise_unless_accepted(outcome: Outcome) -> None:
     """Raise ``ClaimLost`` or ``StepNotAccepted`` unless the board has accepted the step."""
     if not isinstance(outcome, Accepted):
-        raise (ClaimLost if is_refused_by(outcome, *_CLAIM_GUARD_NAMES) else StepNotAccepted)(outcome)
+        raise (ClaimLost if is_refused_by_guard(outcome, *_CLAIM_GUARD_NAMES) else StepNotAccepted)(outcome)

@@ -1,8 +1,8 @@
-"""Builds the parts of a prompt that come from outside its task: the goal, finished tasks, and answers for the whole
-project.
+"""Builds the parts of a prompt that come from outside its task: the task's goal, summaries of finished tasks, and
+answers for the whole project.
 
-Each of the three has a limit, so together they add at most 20,000 characters of others' text. That text is quoted, and
-text from a stranger's task is left out.
+Each of these three parts has a length limit, so together they add at most 20,000 characters of others' text. That text
+is quoted, and text from a task that a stranger wrote is left out.
 """
 
 from __future__ import annotations
@@ -21,11 +21,13 @@ SUMMARIES_MAX, SUMMARIES_CHARS_MAX = 20, 8_000
 ANSWERS_CHARS_MAX = 8_000
 _TITLE_CHARS_MAX = 120
 _SEARCHED_DEPENDENCIES_MAX = 200
-"""Only this many of the nearest dependencies are searched for summaries."""
+"""Only this many of a task's nearest dependencies are searched for summaries to put into its prompt."""
 
 
 def format_worker_background(task: BoardTask, tasks: Mapping[str, BoardTask], rules: TaskRules) -> list[str]:
-    """Return the background paragraphs for the agent that works on the task."""
+    """Return the prompt's paragraphs about the context of ``task``: its goal, its plan, its expected files, its
+    dependencies, and answers for the whole project.
+    """
     before = [*_format_dependency_summaries(task, tasks), *_format_dropped_dependencies(task, tasks)]
     return [
         *_format_parent_goal(task, tasks),
@@ -37,7 +39,10 @@ def format_worker_background(task: BoardTask, tasks: Mapping[str, BoardTask], ru
 
 
 def format_project_answers(rules: TaskRules, task: BoardTask) -> Iterator[str]:
-    """Yield the answers for the whole project, except those that the task has itself. Shorten the longest ones."""
+    """Yield the prompt's paragraphs with the answers that people have given for the whole project.
+
+    Skip answers that ``task`` already has itself, and shorten the longest texts to fit a limit.
+    """
     own = task.answers or ()
     shared = [
         each
@@ -62,9 +67,9 @@ def _format_parent_goal(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iter
 
 
 def _format_plan_note(task: BoardTask) -> Iterator[str]:
-    """Tell the agent not to tick items in the plan.
+    """Yield the prompt's paragraph that tells the agent not to tick off items in the task's plan file.
 
-    Agents like to do that, and ticks on neighbouring lines conflict when merged.
+    Agents like to tick items off, and ticks on neighbouring lines conflict when they are merged.
     """
     if task.origin:
         yield (
@@ -105,9 +110,9 @@ def _format_dropped_dependencies(task: BoardTask, tasks: Mapping[str, BoardTask]
 
 
 def _has_usable_summary(task: BoardTask) -> bool:
-    """Return whether the task is done and has a summary to show.
+    """Return whether ``task`` is done and has a summary that may be quoted in another task's prompt.
 
-    The note of a dropped task is only the reason for dropping it.
+    A dropped task has no summary, since its note is only the reason for dropping it.
     """
     is_done = task.is_finished or task.is_delivered
     return is_done and task.state != TaskState.DROPPED and not task.outside and bool(task.note.strip())

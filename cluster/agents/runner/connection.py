@@ -16,8 +16,9 @@ from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.outcome import Code
 
 HEARTBEAT_SECONDS_MAX = 20.0
-"""An agent sends a heartbeat at least this often, even while its project is paused: after a pause, claims last for
-60 seconds.
+"""An agent sends a heartbeat at least once in this many seconds.
+
+It does so even while its project is paused, because claims last only 60 seconds after a pause ends.
 """
 
 T = TypeVar("T")
@@ -37,13 +38,15 @@ class SharedBoardView:
 
 
 class AgentConnection:
-    """Makes one agent's calls to the cluster and the remote.
+    """Makes one agent's calls to the cluster and the git remote.
 
     Args:
-        lease: for how many seconds a claim lasts without a heartbeat.
-        waiting: is told what the agent waits for. With it, a call is retried until it has a final response, however
-            long that takes. Without it, a call is made once, and raises or returns what it gets.
-        view: the view of the board that it shares with other agents.
+        lease: A claim lasts this many seconds without a heartbeat.
+        waiting: This callback is told what the agent waits for. If it is given, calls are retried without limit.
+        view: The agent shares this view of the board with other agents.
+
+    With ``waiting``, a call is retried until it has a final response. Without it, a call is made once, and raises or
+    returns what it gets.
     """
 
     def __init__(
@@ -84,9 +87,9 @@ class AgentConnection:
         return self._view.latest
 
     async def propose_step(self, take: Callable[[str | None], Awaitable[Outcome]]) -> Outcome:
-        """Propose a step, with retries.
+        """Propose a step to the cluster by calling ``take``, and retry while the cluster is unavailable.
 
-        ``take`` gets the idempotency key, so that a repeated step is applied only once.
+        ``take`` receives the idempotency key to use, so that a repeated step is applied only once.
         """
         key: str | None = None
 
@@ -99,19 +102,21 @@ class AgentConnection:
         return await self.call_with_retries(again)
 
     async def propose_step_with_text(self, take: Callable[[str, str | None], Awaitable[Outcome]], text: str) -> Outcome:
-        """Propose a step that puts an agent's text on the board, as ``propose_step`` does.
+        """Propose a step that puts an agent's ``text`` on the board, with retries.
 
-        ``take`` gets the text and the idempotency key.
+        Use a placeholder if the nodes' policy forbids the text.
+
+        ``take`` sends the step, and receives the text and the idempotency key.
         """
         return await propose_with_text(lambda allowed: self.propose_step(lambda key: take(allowed, key)), text)
 
     async def call_with_retries(self, call: Callable[[], Awaitable[T]]) -> T:
-        """Call the cluster or the remote, and return the response.
+        """Await ``call``, a request to the cluster or the git remote, and return its response.
 
-        With a ``waiting`` callback, retry until the response is final.
+        If the connection has a ``waiting`` callback, retry until the response is final.
 
         Raises:
-            Rejected: the project has ended.
+            Rejected: The project has ended.
         """
         if self._waiting is None:
             return await call()
@@ -133,9 +138,10 @@ class AgentConnection:
 
 
 def _is_final_refusal(answer: Outcome) -> bool:
-    """Return whether this is a refusal that holds until somebody changes the request or the board.
+    """Return whether ``answer`` is a refusal that a retry cannot overcome until somebody changes the request or the
+    board.
 
-    A quarantine is only temporary.
+    A refusal because the project is in quarantine is only temporary.
     """
     if not isinstance(answer, Refused) or (answer.code == Code.QUARANTINED and not answer.findings):
         return False

@@ -1,6 +1,6 @@
 """Manages the agents that wait for work.
 
-They share one timer and are woken one by one, so that their number costs nothing.
+They share one timer and are woken one by one, so that many idle agents cause no more load than a single idle agent.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ class IdleAgents(Generic[AgentT]):
         return list(self._resting)
 
     async def wait_until_woken(self, agent: AgentT, seconds: float) -> None:
-        """Wait until the agent is woken. After ``seconds`` at the latest, one of the idle agents is woken."""
+        """Suspend ``agent`` until it is woken.
+
+        After ``seconds`` at the latest, a timer wakes one of the idle agents, though not necessarily this agent.
+        """
         if self._needs_a_read:
             return
         woken = self._resting[agent] = asyncio.get_running_loop().create_future()
@@ -53,17 +56,20 @@ class IdleAgents(Generic[AgentT]):
             woken.set_result(None)
 
     def wake_first(self) -> None:
-        """Make one agent read the board: the one that has waited longest, or else the next one that starts to wait."""
+        """Wake the agent that has been idle longest, so that it reads the board.
+
+        If no agent is idle, the next agent that is about to wait reads the board instead.
+        """
         if self._resting and not self._needs_a_read:
             self.wake(next(iter(self._resting)))
         self._needs_a_read = True
 
     def mark_read_started(self) -> None:
-        """Note that an agent begins to read the board. It will see all that has happened so far."""
+        """Note that an agent begins to read the board, which satisfies all earlier calls of ``wake_first``."""
         self._needs_a_read = False
 
     def wake_all(self) -> None:
-        """Wake every agent."""
+        """Wake every idle agent."""
         for agent in self.agents:
             self.wake(agent)
 

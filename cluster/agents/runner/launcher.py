@@ -19,7 +19,7 @@ from cluster.agents.adapters.conversation import (
 )
 from cluster.agents.adapters.denials import DenialCollector
 from cluster.agents.adapters.events import AgentEvent, AnswerEvent, NoteEvent, PersonMessage, PromptEvent, RequestEvent
-from cluster.agents.adapters.structured import EventReader, add_usages, replace_with_new_file
+from cluster.agents.adapters.structured import AgentEventReader, add_usages, replace_with_new_file
 from cluster.agents.interfaces import AgentJob, PreparedCommand, ShellAccess, Workspace
 from cluster.agents.policy.runs import CommandEndCause, FinishedAgentRun
 from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
@@ -35,9 +35,14 @@ from swoosh import limits
 from swoosh.state import AgentInputRequest, Choice, Usage
 
 SILENCE_TIMEOUT_SECONDS = 1_200.0
-"""An agent prints nothing while one of its commands runs, and agents allow a command up to ten minutes."""
+"""An agent's program may be stopped after it has printed nothing for this many seconds.
+
+An agent prints nothing while one of its commands runs, and agents allow a command up to ten minutes.
+"""
 ARGUMENT_BYTES_MAX = 100_000
-"""Linux passes at most 128 KiB in one argument or variable."""
+"""A prompt is cut to this many bytes when it is passed as an argument or environment variable, because Linux allows
+at most 128 KiB in each.
+"""
 _SETTINGS_FILE_BYTES_MAX = 1 << 20
 _TRUNCATION_MARK = " [the rest is cut off]"
 _RESTART_NOTE = "You have already worked on this task, and the files in this folder have that work."
@@ -45,10 +50,11 @@ _RESTART_NOTE = "You have already worked on this task, and the files in this fol
 
 @dataclass(frozen=True, slots=True)
 class ProcessLauncher:
-    """Starts the program of one adapter, with transcripts in the folder ``logs``.
+    """Starts the agent program that ``adapter`` describes, and keeps its transcripts in the folder ``logs``.
 
     A run is stopped after ``seconds``, or after ``silence`` seconds without output. ``show`` receives the agent's name
-    and each line about what it does. ``checkout`` is the user's, from which the agent's permissions come.
+    and each line about what the agent does. ``checkout`` is the user's checkout, from which the agent's permissions
+    come.
     """
 
     adapter: AgentAdapter
@@ -65,11 +71,13 @@ class ProcessLauncher:
 
     @property
     def name(self) -> str:
-        """Return the name that its agents are given, such as ``claude``."""
+        """This is the name of the agent program, such as ``claude``, after which its agents are named."""
         return self.adapter.name
 
     def shell(self, check: str, *, is_untrusted: bool) -> ShellAccess:
-        """Return which programs the agent can run for a task."""
+        """Return the level of shell access that the agent gets for a task, which determines the programs that it
+        can run.
+        """
         return self.adapter.resolve_shell_access(
             choose_offered_shell_access(check, is_untrusted=is_untrusted, allows_commands=self.allows_commands)
         )
@@ -82,8 +90,8 @@ class ProcessLauncher:
 class ProcessExecution:
     """Manages one run of an agent's program.
 
-    The program is restarted if it cannot resume its session, or if it exits without reading a message that was accepted
-    for it. All starts share one time limit.
+    The program is restarted if it cannot resume its session, or if it exits without reading a person's message that was
+    already passed to it. All starts of the program share one time limit.
     """
 
     def __init__(self, launcher: ProcessLauncher, job: AgentJob, workspace: Workspace) -> None:
@@ -128,14 +136,19 @@ class ProcessExecution:
 
     @property
     def request(self) -> AgentInputRequest | None:
-        """Return the request that the program is waiting for a person to answer, if any.
+        """This is the request for which the agent's program awaits a person's answer, or None.
 
-        It has no secrets, and fits the board's limits.
+        Its text has no secrets, and fits the board's limits.
         """
         return self._request
 
     def answer(self, number: int, answer: str) -> None:
-        """Pass on the answer to a request: the id of a choice, or text. One that comes too late is ignored."""
+        """Pass a person's ``answer`` to request ``number`` on to the agent's program.
+
+        The answer is the id of a choice, or free text.
+
+        Ignore the answer if the program no longer waits for it.
+        """
         if isinstance(self._reader, Conversation):
             words = self._reader.answer_request(number - self._requests_before, answer)
             if words is not None:
@@ -143,11 +156,11 @@ class ProcessExecution:
                 self._record_event(AnswerEvent(words))
 
     async def run(self) -> FinishedAgentRun:
-        """Run the program to its end. If this is cancelled, the program and all its processes are stopped.
+        """Run the agent's program to its end. If this call is cancelled, the program and all its processes are stopped.
 
         Raises:
-            OSError: it could not be started, or the disk is full.
-            WorkStopped: the budget of all runs is spent.
+            OSError: The program could not be started, or the disk is full.
+            WorkStopped: The ``--run-budget`` of this process is spent.
         """
         if (budget := self._launcher.budget) is None:
             return await self._run_with_transcript()
@@ -183,7 +196,10 @@ class ProcessExecution:
             writer.close()
 
     async def _start_or_resume(self, prompt: str, *, is_follow_up: bool) -> FinishedAgentRun:
-        """Start the program. A follow-up continues the agent's last session, if it can."""
+        """Run the agent's program with ``prompt``, and return the result.
+
+        If ``is_follow_up`` is set, resume the agent's last session if possible, and otherwise start a new session.
+        """
         resuming = self._launcher.resuming.pop(self._job.agent.name, None)
         if resuming and is_follow_up:
             run = await self._run_program_once(resuming, prompt, append=True)
@@ -239,7 +255,7 @@ class ProcessExecution:
         self._unread = (
             reader.unread_messages if isinstance(reader, Conversation) and ended.stop is CommandEndCause.EXITED else []
         )
-        if isinstance(reader, EventReader) and (resuming := reader.create_resuming_adapter()):
+        if isinstance(reader, AgentEventReader) and (resuming := reader.create_resuming_adapter()):
             launcher.resuming[job.agent.name] = resuming
         if unanswered and ended.stop is CommandEndCause.TIMEOUT:
             self._record_event(
@@ -248,10 +264,12 @@ class ProcessExecution:
             return FinishedAgentRun(
                 replace(ended, seconds=self._seconds), "", True, structured=True, unanswered=unanswered
             )
-        return reader.build_result(replace(ended, seconds=self._seconds), output.raw_tail(), self._now_ms())
+        return reader.build_result(replace(ended, seconds=self._seconds), output.read_raw_tail(), self._now_ms())
 
     def _build_sandboxed_command(self, invocation: AgentInvocation, variables: Mapping[str, str]) -> PreparedCommand:
-        """Build the command that runs the program in its sandbox, without the credentials that it must not have."""
+        """Build the command that runs the agent's program in its sandbox, without the credentials that the agent
+        must not have.
+        """
         launcher = self._launcher
         account = launcher.adapter.detect_account(launcher.checkout) or BillingAccount()
         hidden, removed = list[Path](), set(account.declined)
@@ -263,7 +281,10 @@ class ProcessExecution:
         return replace(command, environment={**inherited, **invocation.variables, **variables})
 
     def _poll_pending_request(self) -> bool:
-        """Update the pending request from the conversation. Return whether there is one."""
+        """Update the pending request from the conversation with the agent's program.
+
+        Return whether the program now waits for a person's answer.
+        """
         asked = self._reader.pending_request if isinstance(self._reader, Conversation) else None
         if asked is None:
             self._request = None
@@ -282,7 +303,8 @@ class ProcessExecution:
         return asked is not None
 
     def _sanitize_request_text(self, text: str, chars: int) -> str:
-        """Scrub and truncate a request's text for the board.
+        """Remove secrets from the ``text`` of an agent's request, and truncate it to ``chars`` characters for the
+        board.
 
         Mark any omission, since a person grants permission based on this text.
         """
@@ -338,9 +360,9 @@ def _fit_into_argument(text: str, file: Path) -> str:
 
 
 def _write_attachment(folder: Path, name: str, content: str) -> None:
-    """Write a file into a workspace.
+    """Write the file ``name`` with ``content`` into the workspace ``folder``.
 
-    Replace anything that a submission has put in its way, such as a link to the user's files.
+    Replace anything that the reviewed submission has put at that path, such as a link to the user's files.
     """
     *parents, last = Path(name).parts
     for part in parents:
@@ -353,7 +375,12 @@ def _write_attachment(folder: Path, name: str, content: str) -> None:
 
 @contextmanager
 def _undo_insertions(folder: Path, insertions: Mapping[str, str]) -> Iterator[None]:
-    """After the block, remove these texts from the workspace's files that did not contain them before."""
+    """After the ``with`` block, remove the texts that the agent's program has inserted into files of the workspace
+    ``folder``.
+
+    ``insertions`` maps each file name to its text. A file that already contained the text before the block is left
+    alone.
+    """
 
     def read(name: str) -> bytes | None:
         path = Path(os.path.realpath(folder / name))

@@ -1,6 +1,8 @@
-"""Measures the memory of this process's attempts and reviews. ``policy/attempts/memory.py`` says if another fits.
+"""Measures the memory use of this process's attempts and reviews.
 
-An attempt includes every command that runs for it: the setup, the agent with its children, and the checks.
+``policy/attempts/memory.py`` decides whether another attempt fits.
+
+An attempt's memory includes every command that runs for it: the setup, the agent with its children, and the checks.
 """
 
 from __future__ import annotations
@@ -42,10 +44,10 @@ class AttemptMemoryUsage:
 
 
 class MemoryTracker:
-    """Tracks the memory of all agents of a process, which together may use up to ``limit`` bytes.
+    """Tracks the memory use of all agents of a process, which together may use up to ``limit`` bytes.
 
-    The peaks of the programs that are ``coding_agents`` are stored in ``file`` for later runs. Those of other programs
-    are not, because a name such as ``sh`` may stand for something else next time.
+    The peak memory of each program in ``coding_agents`` is stored in ``file`` for later runs. The peaks of other
+    programs are not stored, because a name such as ``sh`` may stand for something else next time.
     """
 
     def __init__(self, limit: int | None, coding_agents: Collection[str], file: Path) -> None:
@@ -70,8 +72,8 @@ class MemoryTracker:
 
     @contextmanager
     def measure_attempt(self, program: str, role: AttemptRole) -> Iterator[AttemptMemoryUsage]:
-        """Measure the commands that the block runs as one attempt."""
-        with process.track_commands() as commands:
+        """Track the memory of all commands that run inside the ``with`` block as one attempt of ``program``."""
+        with process.track_command_pids() as commands:
             self._running.append(attempt := AttemptMemoryUsage(program, role, commands))
             self._has_begun.set()
             try:
@@ -82,7 +84,7 @@ class MemoryTracker:
                     self._record_peak(attempt)
 
     async def sample_periodically(self, clock: Clock) -> None:
-        """Measure the running attempts, until this is cancelled."""
+        """Measure the memory of the running attempts at regular intervals, until this coroutine is cancelled."""
         while await self._has_begun.wait():
             while self._running:
                 await clock.sleep(SAMPLE_SECONDS if self._limit is None else SAMPLE_SECONDS_WITH_LIMIT)
@@ -90,16 +92,16 @@ class MemoryTracker:
             self._has_begun.clear()
 
     def sample_once(self) -> None:
-        """Measure the running attempts once."""
+        """Measure the current memory use of the running attempts once, and update their peaks."""
         trees = system.measure_process_tree_memory({pid for attempt in self._running for pid in attempt.commands})
         for attempt in self._running:
             attempt.used = sum(trees[pid].now for pid in attempt.commands)
             attempt.peak = max(attempt.peak, sum(trees[pid].peak for pid in attempt.commands))
 
     def _estimate_peak_bytes(self, program: str, role: AttemptRole) -> int:
-        """Estimate the peak memory of an attempt.
+        """Estimate the peak memory of an attempt or review by ``program``, in bytes.
 
-        Until a review has been measured, assume that it needs as much as work on a task.
+        Until a review has been measured, assume that a review needs as much memory as an attempt at a task.
         """
         peaks = self._peaks.get(program, {})
         running = (each.peak for each in self._running if (each.program, each.role) == (program, role))
@@ -116,7 +118,10 @@ class MemoryTracker:
                 self._file.write_text(json.dumps(stored))
 
     def _load_stored_peaks(self) -> _PeaksByProgramAndRole:
-        """Load the stored peaks. Return none if the file is missing or damaged, so that they are measured again."""
+        """Load the memory peaks that earlier runs have stored.
+
+        Return an empty mapping if the file is missing or damaged, so that the peaks are measured again.
+        """
         try:
             return msgspec.convert(parse_json(self._file.read_text()), _PeaksByProgramAndRole)
         except (OSError, ValueError):

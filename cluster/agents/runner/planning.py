@@ -1,8 +1,9 @@
-"""Implements an attempt at a goal: the agent reads the repository, and writes a proposal into a file of its workspace.
+"""Implements an attempt at a goal: the agent reads the repository, and writes its proposed tasks into a file of its
+workspace.
 
 The workspace is never saved, so nothing that the agent changes there can be submitted. An invalid proposal goes back to
-the agent in a follow-up run. The attempt fails only if the proposal is still invalid after ``CORRECTION_RUNS_MAX`` of
-those.
+the agent in a follow-up run. The attempt fails only if the proposal is still invalid after ``CORRECTION_RUNS_MAX``
+follow-up runs.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.councils.seats import Member
+from cluster.agents.councils.seats import LocalCouncilMember
 from cluster.agents.interfaces import SavedWork, ShellAccess, Submission, Workspace
 from cluster.agents.policy.attempts import outcomes
 from cluster.agents.policy.attempts.outcomes import AttemptCircumstances, ReadyForSubmissionGate
@@ -21,7 +22,7 @@ from cluster.agents.policy.text import format_count_with_noun
 from cluster.agents.runner import planning_prompt
 from cluster.agents.runner.attempt import MessageUnread, StepNotAccepted, TaskAttempt, raise_unless_accepted
 from cluster.agents.runner.prompts import FollowUpRun
-from cluster.agents.steps import is_refused_by
+from cluster.agents.steps import is_refused_by_guard
 from swoosh.client import Refused
 from swoosh.client.tasks import Ending
 
@@ -31,7 +32,8 @@ _FORBIDDEN_TEXT_ERROR = "the policy of the nodes forbids some of its text, such 
 
 
 class ProposalRefused(StepNotAccepted):
-    """Signals that the board has refused a proposal, for example because an id was just taken.
+    """Signals that the board has refused the tasks proposed for a goal, for example because one of their ids was just
+    taken.
 
     The agent still holds the goal.
     """
@@ -39,13 +41,16 @@ class ProposalRefused(StepNotAccepted):
 
 @dataclass(frozen=True, slots=True)
 class InvalidProposal:
-    """Reports that the proposal has errors, which the next run is told about."""
+    """Reports that the tasks proposed for a goal have errors, which the agent is asked to correct in its next run."""
 
     summary: str
 
 
 class PlanningAttempt(TaskAttempt):
-    """Manages an attempt whose task is a goal. It plans on ``commit``, or else on the target."""
+    """Manages an attempt in which an agent plans the tasks for a goal.
+
+    The workspace has the files of ``commit``, or of the target branch if ``commit`` is None.
+    """
 
     commit: str | None = None
     _proposal = ParsedProposal((), [])
@@ -54,9 +59,10 @@ class PlanningAttempt(TaskAttempt):
     """Counts the runs that have produced an invalid proposal."""
 
     async def open_workspace(self) -> Workspace:
-        """Create the workspace.
+        """Create the workspace for planning.
 
-        Delete any file of the repository that has the proposal's name, since it is not a proposal.
+        If the repository happens to have a file with the name of the proposal file, delete it, so that it is not
+        mistaken for the agent's proposal.
         """
         self.workspace = await self._connection.call_with_retries(
             lambda: self._repository.open_review(self._agent, self.name, self.commit, self.board.rules)
@@ -76,11 +82,16 @@ class PlanningAttempt(TaskAttempt):
 
     @property
     def is_published(self) -> bool:
-        """Return True, since the workspace holds no work."""
+        """Return True, since a planning workspace holds no work that would have to be put on a branch."""
         return True
 
-    def build_prompt(self, shell: ShellAccess, follow_up: FollowUpRun | None, member: Member | None = None) -> str:
-        """Build the prompt for the next planning run. In a council, it plans as this ``member``."""
+    def build_prompt(
+        self, shell: ShellAccess, follow_up: FollowUpRun | None, member: LocalCouncilMember | None = None
+    ) -> str:
+        """Build the prompt for the next planning run.
+
+        If the project has a council, the agent plans in the role of ``member``.
+        """
         snapshot, faults = self._connection.latest_snapshot, self._proposal.faults[:REPORTED_ERRORS_MAX]
         labels = proposals.list_pool_label_sets(snapshot, self._connection.now_ms)
         return planning_prompt.build_planning_prompt(
@@ -90,9 +101,9 @@ class PlanningAttempt(TaskAttempt):
     async def evaluate_run(
         self, run: FinishedAgentRun, *, slept: bool
     ) -> Submission | InvalidProposal | Ending | AgentUnavailability:
-        """Read the proposal, and decide what follows from a run.
+        """Read the tasks that the agent has proposed in ``run``, and decide how the attempt goes on.
 
-        A returned submission has no commit, and stands for the proposal.
+        If the proposal is valid, return a ``Submission`` without a commit, which stands for the proposal.
         """
         assert self.workspace is not None, "the workspace is open"
         snapshot = await self._connection.read_snapshot()
@@ -104,7 +115,7 @@ class PlanningAttempt(TaskAttempt):
             self._proposal = ParsedProposal((), [])
             return result
         labels = proposals.list_pool_label_sets(snapshot, self._connection.now_ms)
-        self._proposal = proposals.read_proposal(data, snapshot.board, labels)
+        self._proposal = proposals.parse_agent_proposal(data, snapshot.board, labels)
         if not self._proposal.faults:
             return Submission(commit="", size=f"a plan of {format_count_with_noun(len(self._proposal.tasks), 'task')}")
         self._faulty += 1
@@ -112,7 +123,9 @@ class PlanningAttempt(TaskAttempt):
 
     @property
     def final_failure(self) -> Ending | None:
-        """Return the attempt's failure if it has used up its corrections, and otherwise None."""
+        """This is the attempt's failure if its proposal is still invalid after all allowed corrections, and
+        otherwise None.
+        """
         if self._faulty <= CORRECTION_RUNS_MAX:
             return None
         return outcomes.build_failed_ending(
@@ -125,11 +138,11 @@ class PlanningAttempt(TaskAttempt):
         return first + (f" (and {format_count_with_noun(len(others), 'more fault')})" if others else "")
 
     async def submit(self, submission: Submission | None, branch: str | None, note: str, evidence: str = "") -> None:
-        """Submit the proposal. A verdict refers to it by the number of this attempt.
+        """Submit the proposed tasks to the board, identified as ``plan:N``, where N is the number of this attempt.
 
         Raises:
-            MessageUnread: a message has arrived that the agent has not received.
-            ProposalRefused: the next run must correct the proposal.
+            MessageUnread: A message has arrived that the agent has not received.
+            ProposalRefused: The board has refused the tasks, and the next run must correct them.
         """
         board, tasks, name = self._connection.board, self._proposal.tasks, f"plan:{self.number}"
         outcome = await self._connection.propose_step_with_text(
@@ -138,9 +151,9 @@ class PlanningAttempt(TaskAttempt):
             ),
             note,
         )
-        if isinstance(outcome, Refused) and is_refused_by(outcome, "messages_read"):
+        if isinstance(outcome, Refused) and is_refused_by_guard(outcome, "messages_read"):
             raise MessageUnread(outcome)
-        if isinstance(outcome, Refused) and (outcome.findings or is_refused_by(outcome, "proposal_fits")):
+        if isinstance(outcome, Refused) and (outcome.findings or is_refused_by_guard(outcome, "proposal_fits")):
             faults = (_FORBIDDEN_TEXT_ERROR,) if outcome.findings else outcome.reasons or (str(outcome),)
             self._proposal, self._faulty = ParsedProposal(tasks, list(faults)), self._faulty + 1
             raise ProposalRefused(outcome)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 
-from cluster.agents.councils.seats import Member
+from cluster.agents.councils.seats import LocalCouncilMember
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts.supervision import list_unread_messages
 from cluster.agents.policy.plans import proposals
@@ -16,7 +16,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import PRIORITY_LOWEST, PRIORITY_NORMAL, BoardTask, TaskState
 
 LISTED_TASKS_MAX = 100
-"""The prompt lists up to this many unfinished tasks, and as many of the newest finished ones."""
+"""The planning prompt lists up to this many unfinished tasks, and up to this many of the newest finished tasks."""
 
 _PLANNING_INSTRUCTIONS = """\
 The above is a goal. Do not carry it out: plan it. Read the repository in this folder, and split the goal into tasks.
@@ -55,11 +55,12 @@ def build_planning_prompt(
     shell: ShellAccess,
     follow_up: prompts.FollowUpRun | None,
     faults: Sequence[str],
-    member: Member | None = None,
+    member: LocalCouncilMember | None = None,
 ) -> str:
-    """Build the prompt for the goal ``name``. ``faults`` are the errors in the proposal that the previous run wrote.
+    """Build the prompt that asks an agent to plan the tasks for the goal ``name``.
 
-    A follow-up run gets the whole prompt again, since it may remember nothing.
+    ``faults`` are the errors in the proposal that the previous run wrote. A follow-up run gets the whole prompt again,
+    since the agent may remember nothing.
     """
     task = board.tasks[name]
     example = dict(proposals.EXAMPLE_PROPOSED_TASK)
@@ -77,7 +78,7 @@ def build_planning_prompt(
     parts = [
         prompts.describe_task_with_history(task).rstrip(),
         *background.format_project_answers(board.rules, task),
-        *role_prompt.for_planner(member),
+        *role_prompt.format_planner_role(member),
         "\n".join((job, *fields)),
         *_format_project_context(name, board, shell),
         *_format_earlier_proposal(task),

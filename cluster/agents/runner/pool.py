@@ -1,13 +1,14 @@
-"""Manages the agents of one process that run the same command, and defines the loop that each of them follows.
+"""Manages the agents of one process that run the same command, and defines the loop that each agent follows.
 
 An agent reads the board, asks ``policy/attempts/pool.py`` what to do, does it, and starts over. worker.py and
-reviewer.py define what it does with a task.
+reviewer.py define what an agent does with a task.
 
-Idle agents cost nothing. A change of the board wakes one agent of each role. Each agent that has read the board wakes
-one more, but only if there is work for that one. No agent tries a task that another one in its process has chosen.
+Idle agents cause no load. A change of the board wakes one agent of each role. Each agent that has read the board wakes
+one more agent, but only if there is work for that agent. No agent tries a task that another agent in its process has
+chosen.
 
-Running agents do not read the board to learn of a stop, a message or a spent budget. The process reads it once for all
-of them, and only after a step that can matter to them.
+Running agents do not read the board to learn of a stop, a message or a spent budget. The process reads the board once
+for all of them, and only after a step that can matter to them.
 """
 
 from __future__ import annotations
@@ -21,12 +22,12 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from math import inf
 
-from cluster.agents.councils.seats import Member
-from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.councils.seats import LocalCouncilMember
+from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import AgentIdentity, Launcher, Repository
 from cluster.agents.policy.attempts import pool as policy
-from cluster.agents.policy.attempts.availability import CommandAvailability, RunFacts
+from cluster.agents.policy.attempts.availability import AgentRunCircumstances, CommandAvailability
 from cluster.agents.policy.attempts.pool import (
     AgentSituation,
     AgentWait,
@@ -60,19 +61,19 @@ from swoosh.state import AgentPool, AttemptCause, AttemptRole, Budget, TaskRules
 BOARD_REFRESH_SECONDS = 20.0
 """While agents run, the board is read at least this often, in case a change was missed."""
 STOP_TIMEOUT_SECONDS = 10.0
-"""Limits how long an agent that is being stopped waits for the cluster and the remote."""
+"""An agent that is being stopped waits at most this many seconds for the cluster and the git remote."""
 MEMORY_REMINDER_SECONDS = 1_800.0
-"""After this time, the user is reminded that agents are waiting for memory."""
+"""While agents wait for free memory, the user is reminded of that wait at this interval."""
 STATUS_DETAIL_CHARS_MAX = 600
-"""Limits the detail text of an agent's status.
+"""The detail text of an agent's status is cut to this many characters.
 
-The report shows all of it, including the advice in the reason for a pause.
+The run's report shows the whole detail text, which must have room for the advice in the reason for a pause.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class GoalRestriction:
-    """Names the only goal that workers may take, and the commit on which they plan for it."""
+    """Restricts workers to planning the single goal ``name``, on the files of ``commit``."""
 
     name: str
     commit: str
@@ -83,14 +84,14 @@ class PoolOptions:
     """Holds the user's settings for how the agents work.
 
     Attributes:
-        lease: for how many seconds a task stays with an agent that sends no heartbeat.
-        once: each agent ends after one attempt.
-        until_done: the agents end when only a person can help, or the day's budget is spent.
-        labels: workers take tasks that need no labels other than these.
-        memory: how many bytes all attempts may use together.
-        run_budget: what all agents may use together.
-        evidence: how work is tested before its review.
-        check_seconds: how long a check of their work may take.
+        lease: A task stays with an agent that sends no heartbeat for this many seconds.
+        once: Each agent ends after one attempt.
+        until_done: The agents end when only a person can help, or when the day's budget is spent.
+        labels: Workers take only tasks that need no labels other than these.
+        memory: All attempts together may use this many bytes.
+        run_budget: It limits the tokens and cost of all agents together.
+        evidence: It says how work is tested before its review.
+        check_seconds: A check of an agent's work may take this many seconds.
     """
 
     lease: float = 60.0
@@ -110,11 +111,14 @@ class TurnOutcome(Enum):
     SUBMITTED = auto()
     NOT_SUBMITTED = auto()
     NOT_STARTED = auto()
-    """Another agent has the task."""
+    """The agent did not start, because another agent already has the task."""
 
 
 ReviewSlotReserver = Callable[[str, int], AbstractContextManager[bool]]
-"""Reserves one of a given number of reviewer slots for a task, and yields whether one was free."""
+"""This is the type of a function that reserves one of a given number of reviewer slots for a task.
+
+The context manager that it returns yields whether a slot was free.
+"""
 
 
 class SharedPoolState:
@@ -126,7 +130,7 @@ class SharedPoolState:
         self.view, self.memory, self.budget = SharedBoardView(), memory, budget
         self.runs_max: dict[AttemptRole, int] = {}
         """How many attempts and how many reviews may run at a time, if fewer than there are agents."""
-        self.members: list[Member] = []
+        self.members: list[LocalCouncilMember] = []
         """The members of a council whose agents run in this process."""
         self.pools: list[LocalAgentPool] = []
         self.running: list[PoolAgent] = []
@@ -154,22 +158,23 @@ class SharedPoolState:
         await run_until_first_ends(watch(), self._keep_view_current(client, project, clock))
 
     def handle_transition(self, transition: str) -> None:
-        """Wake idle agents, and mark the view as outdated for running ones, if this transition concerns them."""
-        if policy.concerns_idle_agents(transition, self._offers):
-            self._wake_idle()
-        if policy.concerns_running_agents(
-            transition, self.view.latest.board.rules if self.view.latest else TaskRules()
-        ):
+        """React to a ``transition`` on the board.
+
+        Wake idle agents if it may have made work available, and have the board read again if it affects running agents.
+        """
+        if policy.can_change_available_tasks(transition, self._offers):
+            self._wake_idle_agents()
+        if policy.affects_running_agents(transition, self.view.latest.board.rules if self.view.latest else TaskRules()):
             self._outdated.set()
 
-    def note_seat_change(self) -> None:
-        """Have a member's agents announce its new role, and look for work."""
+    def handle_council_role_change(self) -> None:
+        """Make the agents of a council member announce the member's new role, and look for work again."""
         self._offers = None
-        self._wake_idle()
+        self._wake_idle_agents()
         for pool in self.pools:
             pool.wake_announcers()
 
-    def _wake_idle(self) -> None:
+    def _wake_idle_agents(self) -> None:
         previous_news, self.news = self.news, asyncio.get_running_loop().create_future()
         previous_news.set_result(None)
         for pool in self.pools:
@@ -177,7 +182,11 @@ class SharedPoolState:
                 idle.wake_first()
 
     async def _keep_view_current(self, client: Client, project: str, clock: Clock) -> None:
-        """Keep reading the board for the running agents. An agent that takes a task later reads it by itself."""
+        """Keep the shared view of the board up to date while any agent is working on a task, until this coroutine is
+        cancelled.
+
+        While all agents are idle, nothing is read, since an agent reads the board itself before it takes a task.
+        """
         while True:
             async with run_in_background(self._outdated.wait()) as is_outdated:
                 await wait_until_deadline(clock, clock.monotonic() + BOARD_REFRESH_SECONDS, is_outdated)
@@ -195,8 +204,8 @@ class SharedPoolState:
             for role in pool.queued:
                 pool.idle[role].wake_first()
 
-    def get_offers(self, board: BoardSnapshot) -> scheduler.AvailableWork:
-        """Return the tasks and reviews that this board offers to agents. The result is cached for the latest board."""
+    def get_available_work(self, board: BoardSnapshot) -> scheduler.AvailableWork:
+        """Return the tasks and reviews that ``board`` offers to agents. The result is cached for the latest board."""
         if self._offers is None or self._offers.board is not board:
             workers = self.get_present_workers()
             reviewers = find_present_pools(self._announced_pools, AttemptRole.REVIEW, workers.now_ms)
@@ -223,20 +232,29 @@ class SharedPoolState:
         return [name for name, claims, task in chosen if task and (task.state, task.claims) == (TaskState.OPEN, claims)]
 
     def count_agents_on_task(self, role: AttemptRole, task: str, board: BoardSnapshot) -> int:
-        """Return how many agents in this role have chosen the task since its last claim."""
+        """Return how many of this process's agents with the given ``role`` have chosen ``task`` since the task was
+        last claimed.
+        """
         return self._chosen[role, task, board.tasks[task].claims]
 
-    def is_chosen_with_key(self, agent: PoolAgent, task: str) -> bool:
-        """Return whether an agent with this one's key and role is at the task."""
+    def is_task_chosen_by_same_key(self, agent: PoolAgent, task: str) -> bool:
+        """Return whether an agent with the same signing key and role as ``agent`` is working on ``task``.
+
+        All agents of one council member share a key.
+        """
         return (agent.role, task, agent.connection.principal) in self._chosen_by_key
 
-    def is_full(self, role: AttemptRole) -> bool:
-        """Return whether no further agent in this role may begin, because of ``runs_max``."""
+    def has_reached_run_limit(self, role: AttemptRole) -> bool:
+        """Return whether as many agents with the given ``role`` are busy as ``runs_max`` allows, so that no further
+        agent may begin.
+        """
         return role in self.runs_max and sum(pool.busy[role] for pool in self.pools) >= self.runs_max[role]
 
     @contextmanager
     def mark_task_chosen(self, agent: PoolAgent, task: str, board: BoardSnapshot) -> Iterator[None]:
-        """Count the agent as working on the task during the block."""
+        """Record that ``agent`` is working on ``task`` for the duration of the ``with`` block, so that other agents
+        of this process do not choose the task.
+        """
         chosen = Counter([(agent.role, task, board.tasks[task].claims)])
         with_key = Counter([(agent.role, task, agent.connection.principal)])
         self._chosen += chosen
@@ -254,12 +272,12 @@ class SharedPoolState:
 
 
 class LocalAgentPool:
-    """Holds the state that the agents with the same command share.
+    """Holds the state that the agents of one process with the same command share.
 
     Args:
-        say: tells the user what happens.
-        observe: gets each new status of an agent.
-        shared: the state that it shares with the other pools of the process, if there are any.
+        say: This function tells the user what happens.
+        observe: This function receives each new status of an agent.
+        shared: The pool shares this state with the other pools of the process, if there are any.
     """
 
     def __init__(
@@ -274,7 +292,7 @@ class LocalAgentPool:
         reserve: ReviewSlotReserver = lambda _task, _places: nullcontext(True),
         shared: SharedPoolState | None = None,
         *,
-        examiner: Examiner,
+        examiner: SubmissionExaminer,
     ) -> None:
         self.examiner = examiner
         self.launcher, self.repository, self.options = launcher, repository, options
@@ -298,18 +316,30 @@ class LocalAgentPool:
         """From when on the user is told of that again."""
 
     def wake_announcers(self) -> None:
-        """Wake the announcers of all its agents, since a cooldown of the workers may hold for the reviewers too."""
+        """Wake the tasks that announce this pool's presence on the board, so that they report any change.
+
+        The announcers of both roles are woken, since a cooldown of the workers may apply to the reviewers too.
+        """
         for signal in self.announcer_signals:
             signal.wake()
 
 
 class PoolAgent(ABC):
-    """Runs the loop of one worker or reviewer. ``client`` signs with its key: in a council, the ``member``'s."""
+    """Runs the loop of one worker or reviewer.
+
+    ``client`` signs with the agent's key. In a council, that is the key of the council ``member`` to which the agent
+    belongs.
+    """
 
     role: AttemptRole
 
     def __init__(
-        self, identity: AgentIdentity, client: Client, project: str, pool: LocalAgentPool, member: Member | None = None
+        self,
+        identity: AgentIdentity,
+        client: Client,
+        project: str,
+        pool: LocalAgentPool,
+        member: LocalCouncilMember | None = None,
     ) -> None:
         self.identity, self.pool, self.availability = identity, pool, pool.availability[self.role]
         self.member = member
@@ -325,7 +355,9 @@ class PoolAgent(ABC):
 
     @property
     def labels(self) -> tuple[str, ...]:
-        """The labels that it has as a worker: the user's, and that of its role in a council."""
+        """These are the agent's labels as a worker: the labels that the user has given, and the label of its
+        council role, if it has such a role.
+        """
         return (*self.pool.options.labels, *(self.member.labels if self.member else ()))
 
     @abstractmethod
@@ -333,7 +365,7 @@ class PoolAgent(ABC):
         """Return the tasks that this agent could take now, best first."""
 
     def count_agents_needed(self, task: str, board: BoardSnapshot) -> int:
-        """Return how many agents in this role the task needs at the same time."""
+        """Return how many agents with this agent's role (worker or reviewer) ``task`` needs at the same time."""
         return 1
 
     def compute_idle_timeout(self, board: BoardSnapshot) -> float:
@@ -347,7 +379,11 @@ class PoolAgent(ABC):
         """Make an attempt at the task, unless another agent is faster."""
 
     async def run(self) -> bool:
-        """Take one task after another. If the agent ends by itself, return whether it did what it was asked to."""
+        """Take one task after another until the agent ends or is cancelled.
+
+        Return True if the agent ended as the user asked, such as with all work done, and False if it had to stop early
+        or its single attempt submitted nothing.
+        """
         self.update_status(AgentActivity.IDLE)
         self.pool.shared.running.append(self)
         try:
@@ -383,7 +419,7 @@ class PoolAgent(ABC):
                 case WaitForMemory(reason):
                     await self._wait_for_memory(reason, snapshot.board)
                 case AgentWait() as wait:
-                    await self._pause(wait, snapshot.board)
+                    await self._pause_and_report_reason(wait, snapshot.board)
                 case QuitEarly(cause, reason):
                     self._report_stopped(reason, cause)
                     return False
@@ -416,9 +452,10 @@ class PoolAgent(ABC):
         )
 
     def _explain_memory_wait(self) -> str | None:
-        """Return why this agent must wait for memory, or None.
+        """Return why this agent must wait for free memory, or None if it may begin.
 
-        Reviews get memory first; otherwise each worker that ends would begin again, and nothing would be merged.
+        A worker also waits while a reviewer waits for memory. Otherwise each worker that ends would begin again at
+        once, and nothing would be reviewed and merged.
         """
         shared = self.pool.shared
         why = shared.memory.explain_memory_shortage(self.pool.launcher.name, self.role) if shared.memory else None
@@ -452,25 +489,32 @@ class PoolAgent(ABC):
             shared.wake_agents_waiting_for_memory()
 
     def _pick_random_task(self, tasks: Sequence[str], board: BoardSnapshot) -> str:
-        """Pick one of these tasks at random. Prefer one that shares no files with unmerged work."""
+        """Pick one of ``tasks`` at random. Prefer a task that is not expected to touch the same files as unmerged
+        work.
+        """
         if len(tasks) == 1:
             return tasks[0]
         shared = self.pool.shared
-        among = shared.get_offers(board).exclude_overlapping_tasks(tasks, shared.list_chosen_open_tasks(board)) or tasks
+        among = (
+            shared.get_available_work(board).exclude_overlapping_tasks(tasks, shared.list_chosen_open_tasks(board))
+            or tasks
+        )
         return among[int(self.pool.entropy.random() * len(among))]
 
     def _iter_available_tasks(self, board: BoardSnapshot) -> Iterator[str]:
-        """Return this agent's candidate tasks that too few other agents in its process have chosen, best first."""
+        """Yield the tasks that this agent could take, best first, skipping tasks that enough other agents in this
+        process have already chosen.
+        """
         shared = self.pool.shared
-        if shared.is_full(self.role) or (self.member and self.member.role is None):
+        if shared.has_reached_run_limit(self.role) or (self.member and self.member.role is None):
             return
         for task in self.availability.order_problem_tasks_last(self.list_candidate_tasks(board)):
             has_place = shared.count_agents_on_task(self.role, task, board) < self.count_agents_needed(task, board)
-            if has_place and not (self.member and shared.is_chosen_with_key(self, task)):
+            if has_place and not (self.member and shared.is_task_chosen_by_same_key(self, task)):
                 yield task
 
     def _wake_next_agent(self, board: BoardSnapshot) -> None:
-        """Wake the first idle agent for which there is work."""
+        """Wake the first idle agent that has an available task on ``board``."""
         for other in self._idle.agents:
             if any(other._iter_available_tasks(board)):
                 self._idle.wake(other)
@@ -479,18 +523,21 @@ class PoolAgent(ABC):
                 other.update_status(AgentActivity.IDLE)
 
     async def _wait_for_work(self, board: BoardSnapshot) -> None:
-        """Wait until there may be work."""
+        """Mark this agent as idle, and wait until a task may be available for it."""
         self._beaten = 0
         if (announced_wait := self.pool.announced.get(self.role)) and announced_wait.is_pause_or_budget:
             del self.pool.announced[self.role]
-        if board.council and not (self.member or board.council.seat_of(self.connection.principal)):
+        if board.council and not (self.member or board.council.find_member_seat(self.connection.principal)):
             self.say("gets no work: the project has a council now. Start it again, so that it takes a seat")
         self.update_status(AgentActivity.IDLE)
         self._wake_next_agent(board)
         await self._idle.wait_until_woken(self, self.compute_idle_timeout(board))
 
     async def _wait_for_memory(self, reason: str, board: BoardSnapshot) -> None:
-        """Wait for memory, and show that status for all idle agents that have work."""
+        """Wait until more memory may be free.
+
+        Show the ``reason`` as the status of this agent and of all idle agents that have an available task.
+        """
         pool, detail = self.pool, f"waits for memory: {reason}"
         pool.queued.add(self.role)
         if pool.clock.monotonic() >= pool.reminder_due:
@@ -501,8 +548,11 @@ class PoolAgent(ABC):
                 agent.update_status(AgentActivity.IDLE, detail=detail)
         await self._idle.wait_until_woken(self, policy.SHORTAGE_RECHECK_SECONDS)
 
-    async def _pause(self, wait: AgentWait, board: BoardSnapshot) -> None:
-        """Pause, report the reason once for the pool, and show it for all idle agents that it concerns."""
+    async def _pause_and_report_reason(self, wait: AgentWait, board: BoardSnapshot) -> None:
+        """Pause this agent as ``wait`` says.
+
+        Print the reason once for the whole pool, and show it as the status of all idle agents that it affects.
+        """
         self._beaten, doing, detail = 0, "starts nothing for now", wait.reason
         if cooldown := wait.cooldown:
             others = ", as do the others with its command" if self.pool.size[self.role] > 1 else ""
@@ -517,17 +567,22 @@ class PoolAgent(ABC):
         await self._idle.wait_until_woken(self, wait.seconds)
 
     def record_run_outcome(self, task: str, began_ms: int, result: Ending | AgentUnavailability) -> Ending:
-        """Update the command's availability from the result of a run, and return the ending for the task."""
+        """Update the availability of the agent's command with the ``result`` of a run, and return how the attempt
+        at ``task`` ends.
+        """
         memory = self.pool.shared.memory
         is_short = bool(self.pool.repository.shortage() or (memory and memory.is_exhausted))
-        run = RunFacts(began_ms, self.connection.now_ms, self.pool.size[self.role], is_short)
+        run = AgentRunCircumstances(began_ms, self.connection.now_ms, self.pool.size[self.role], is_short)
         for role, other in self.pool.availability.items():
             if role is not self.role:
                 other.record_other_role_run(result, run)
         return self.availability.record_run_result(task, result, run)
 
     async def await_with_stop_timeout(self, work: Awaitable[object]) -> bool:
-        """Await work that needs the cluster or the remote, but only for a short time. Return whether it finished."""
+        """Await ``work``, a call to the cluster or the git remote, for at most ``STOP_TIMEOUT_SECONDS``.
+
+        Return whether the call finished in time.
+        """
         doing, clock = asyncio.ensure_future(work), self.pool.clock
         try:
             if in_time := await wait_until_deadline(clock, clock.monotonic() + STOP_TIMEOUT_SECONDS, doing):
@@ -539,7 +594,9 @@ class PoolAgent(ABC):
     # --- telling the user ---------------------------------------------------------------------------------------------
 
     def say(self, text: str) -> None:
-        """Print a message with the agent's name, unless it repeats the previous one."""
+        """Print ``text`` for the user, prefixed with the agent's name, unless it repeats the agent's previous
+        message.
+        """
         if text != self._said:
             self.pool.say(f"{self.identity.public_name} {text}")
         self._said = text

@@ -1,9 +1,10 @@
-"""Tells the board which agents this process runs, so that others can leave tasks to them, and see what is missing.
+"""Announces on the board which agents this process runs, so that other processes can leave tasks to them and see which
+agents are missing.
 
-The agents of each pool and role are announced at their start, when they pause or go on, every ``RENEW_SECONDS``, and
-when they leave. A member of a council has one key, and so one announcement, which is that of its workers.
+The agents of each pool and role are announced at their start, when they pause or continue, every ``RENEW_SECONDS``, and
+when they leave. A member of a council has one key, and therefore makes only one announcement, for its workers.
 
-Nothing depends on an announcement. A refusal is ignored, such as that of a cluster with statechart 4.
+Agents can work without an announcement. So a refusal is ignored, such as that of a cluster with statechart 4.
 """
 
 from __future__ import annotations
@@ -23,17 +24,24 @@ from swoosh.state import AttemptRole
 PRESENT_SECONDS, RENEW_SECONDS = 900, 600
 """For how long an announcement holds, and after what time it is repeated."""
 PRESENCE_POLL_SECONDS = 60.0
-"""A lost announcement is repeated, and the end of the machine's sleep is noticed, within this time."""
+"""An agent pool checks its announcement on the board at this interval.
+
+Within this time, it repeats a lost announcement, and notices that the machine has woken from sleep.
+"""
 MEMBER_POLL_SECONDS = 5.0
-"""The same for a member of a council, since a cycle waits only for those that are announced."""
+"""A council member checks its announcement on the board at this interval.
+
+The interval is shorter than for other agents, since a council's cycle waits only for the members that are announced.
+"""
 LEAVE_TIMEOUT_SECONDS = 2.0
 """Limits how long exiting agents wait for the cluster to record that they have left."""
 
 
 @asynccontextmanager
 async def announce_agents(agents: Sequence[PoolAgent]) -> AsyncIterator[None]:
-    """Keep the board informed about these agents during the block. Do not announce those that only plan for one
-    goal.
+    """Keep the presence of ``agents`` announced on the board for the duration of the ``with`` block.
+
+    Skip agents that are restricted to planning a single goal.
     """
     teams: dict[object, list[PoolAgent]] = {}
     for agent in agents:
@@ -49,7 +57,10 @@ async def announce_agents(agents: Sequence[PoolAgent]) -> AsyncIterator[None]:
 
 
 class _PresenceAnnouncer:
-    """Announces the presence of the agents of one pool and role. The first of them signs."""
+    """Announces on the board that the agents of one pool and role are present.
+
+    The first agent's key signs the announcements.
+    """
 
     def __init__(self, agents: Sequence[PoolAgent]) -> None:
         self._agents, self._first, self._pool = agents, agents[0], agents[0].pool
@@ -73,11 +84,11 @@ class _PresenceAnnouncer:
             state = self._compute_presence()
             if state is PoolPresence.GONE and not self._is_listed:
                 self._told = state
-            elif not self._is_up_to_date() or self._first.connection.now_ms >= self._due_ms:
+            elif not self._is_announcement_current() or self._first.connection.now_ms >= self._due_ms:
                 await self._send_announcement(state)
             if self._told is None:
                 await self._pool.clock.sleep(self._poll_seconds)
-            elif self._is_up_to_date():
+            elif self._is_announcement_current():
                 await self._changed.wait_for_wakeup(self._pool.clock, self._poll_seconds)
 
     async def announce_departure(self) -> None:
@@ -88,7 +99,7 @@ class _PresenceAnnouncer:
                     self._pool.clock, LEAVE_TIMEOUT_SECONDS, self._send_announcement(PoolPresence.GONE)
                 )
 
-    def _is_up_to_date(self) -> bool:
+    def _is_announcement_current(self) -> bool:
         return self._told is self._compute_presence() and (
             self._told is PoolPresence.GONE or self._told_labels == self._first.labels
         )

@@ -52,11 +52,12 @@ REASONS_MAX, OTHER_TASKS_MAX = 5, 20
 FAILS_WITH_MAX, FAILS_WITH_CHARS = 3, 2_000
 """Of how many tasks together with which the work has failed the prompt tells, and how much of the text of each."""
 CONFLICT_TASK_TEXT_CHARS_MAX = 1_500
+"""The prompt for resolving conflicts quotes at most this many characters of the task's text."""
 DIFF_CHARS_MAX = 50_000
-"""A longer diff is put into the file ``REVIEW_DIFF_FILE`` instead of the prompt."""
+"""A diff with more characters than this is put into the file ``REVIEW_DIFF_FILE`` instead of the reviewer's prompt."""
 REVIEW_DIFF_FILE = "swoosh-review.diff"
 COMMENTS_CHARS_MAX = 40_000
-"""Limits the total length of all line comments.
+"""A reviewer's line comments may take at most this many characters of a prompt in total.
 
 If they are longer, the longest texts are shortened, and no comment is left out.
 """
@@ -99,18 +100,19 @@ _GENERAL_COMMENT_ADVICE = "The next submission should deal with each."
 
 
 class AgentPrompt(NamedTuple):
-    """Holds a prompt's text, and the name and content of each file that it refers to."""
+    """Holds a prompt's text, and the name and content of each file that the prompt refers to."""
 
     text: str
     attachments: Mapping[str, str] = {}
 
 
 class FollowUpRun(NamedTuple):
-    """Describes a further run in the same workspace. The agent has received the messages up to number ``read``.
+    """Describes a further run of an agent in the same workspace, for building its prompt.
 
-    ``ending`` is the outcome of the previous run, unless that finished the task. ``problem`` says why its finished work
-    was sent back. If that ``is_conflict``, the workspace was recreated on the target. ``summary`` is the summary so
-    far.
+    ``read`` is the number of the last message that the agent has received. ``ending`` is the outcome of the previous
+    run, or None if that run finished the task. ``problem`` says why the finished work was sent back. ``is_conflict``
+    says that the problem is a merge conflict, in which case the workspace was recreated on the target branch.
+    ``summary`` is the summary of the work so far.
     """
 
     read: int
@@ -121,7 +123,9 @@ class FollowUpRun(NamedTuple):
 
 
 def describe_task_with_history(task: BoardTask) -> str:
-    """Describe the task and its history, for a reader in any role."""
+    """Describe ``task`` with its earlier attempts, review comments and messages, in wording that suits any reader,
+    not only a worker.
+    """
     return _join_paragraphs(
         _format_task_description(task),
         _format_earlier_reasons(task, everything=True),
@@ -138,11 +142,10 @@ def build_worker_prompt(
     follow_up: FollowUpRun | None = None,
     role: Sequence[str] = (),
 ) -> AgentPrompt:
-    """Build the prompt for a worker that SWOOSH has started.
+    """Build the prompt for a worker that SWOOSH has started on the task ``name``.
 
-    A follow-up run gets the whole prompt again, since it may remember nothing.
-
-    ``role`` has the paragraphs about its role in a council.
+    A follow-up run gets the whole prompt again, since the agent may remember nothing. ``role`` holds the paragraphs
+    about the worker's role in a council.
     """
     task = board.tasks[name]
     summary = (follow_up and follow_up.summary) or task.earlier_summary or ""
@@ -190,9 +193,9 @@ def build_worker_prompt(
 
 
 def needs_only_conflict_resolution(task: BoardTask, resumed: ResumedWork | None, follow_up: FollowUpRun | None) -> bool:
-    """Return whether the work is finished except for its conflicts.
+    """Return whether the work on ``task`` is finished except for its merge conflicts.
 
-    The run then gets a short prompt, and writes no summary.
+    In that case, the agent gets a short prompt, and the existing summary of the work is kept.
     """
     if not (resumed and resumed.conflicts) or list_unread_messages(
         task, follow_up.read if follow_up else task.messages_read or 0
@@ -278,12 +281,11 @@ def build_review_prompt(
     approved: SubmissionDiff | None = None,
     role: Sequence[str] = (),
 ) -> AgentPrompt:
-    """Build the prompt for a reviewer.
+    """Build the prompt that asks an agent to review the submission of ``task``.
 
-    Without a ``change``, nothing was changed, or the result lies outside the repository.
-
-    ``approved`` is an earlier submission that passed its review, but could not be merged. ``role`` is as in
-    ``work``.
+    ``change`` is the submission's diff, or None if nothing was changed or the result lies outside the repository.
+    ``approved`` is the diff of an earlier submission that passed its review but could not be merged. ``role`` holds the
+    paragraphs about the reviewer's role in a council.
     """
     done = f"{to_short_line(task.agent)} has done this task. Judge it by the title and by whatever else is asked above."
     parts, attachments = [f"{done} The result is at {to_short_line(task.evidence, 512)}"], {}
@@ -342,9 +344,10 @@ def build_review_prompt(
 
 
 def _format_changes_since_approval(approved: SubmissionDiff, change: SubmissionDiff) -> list[str]:
-    """Return paragraphs that show how the work differs from its approved version.
+    """Return the prompt's paragraphs that show how the submission ``change`` differs from the previously ``approved``
+    submission.
 
-    Return none if they would be too long to help.
+    Return an empty list if the differences are too long to help.
     """
     found = compute_interdiff(approved.diff, change.diff)
     if found is None or sum(map(len, found)) > DIFF_CHARS_MAX:
@@ -477,7 +480,10 @@ def _format_pull_request_notes(task: BoardTask, rules: TaskRules) -> Iterator[st
 
 
 def _format_further_work_rule(task: BoardTask, board: BoardSnapshot, tool: str | None) -> str:
-    """Tell the agent whether it may add tasks. ``tool`` is the way to add them, if the agent is known to have one."""
+    """Format the prompt's sentence that tells the agent whether it may add follow-up tasks.
+
+    ``tool`` names the command or tool with which the agent can add tasks, or is None if the agent may lack such a tool.
+    """
     most = board.rules.follow_ups
     left = None if most is UNSET else most - sum(bool(each.added_by) for each in board.tasks.values())
     if task.outside or (left is not None and left <= 0):
@@ -526,7 +532,10 @@ def _format_line_comment(comment: LineComment, chars: int) -> str:
 
 
 def _list_relevant_reasons(task: BoardTask) -> list[str]:
-    """Return why earlier attempts ended. Omit usage limits and interruptions, which an agent need not know about."""
+    """Return the reasons why the task's earlier attempts ended.
+
+    Omit usage limits and interruptions, which an agent need not know about.
+    """
     noise = {each.reason for each in task.attempts or () if each.outcome in INCONCLUSIVE_OUTCOMES}
     return [each for each in task.reasons if each[:REASON_CHARS_KEPT] not in noise]
 
@@ -538,8 +547,10 @@ def _format_earlier_reasons(task: BoardTask, *, everything: bool = False) -> Ite
 
 
 def _format_incompatible_tasks(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
-    """Describe the tasks in combination with which the work has failed the check. Leave out text that strangers
-    wrote.
+    """Yield the prompt's paragraphs about the other tasks together with which the work on ``task`` has failed the
+    check.
+
+    Leave out task texts that strangers wrote.
     """
     for name in [name for name in task.fails_with or () if name in tasks][-FAILS_WITH_MAX:]:
         other = tasks[name]
@@ -591,7 +602,11 @@ def _format_conflict_list(resumed: ResumedWork) -> Iterator[str]:
 
 
 def _format_possible_dependencies(name: str, board: BoardSnapshot) -> str:
-    """List the tasks whose work this task could wait for. Leave out titles that strangers wrote."""
+    """Format a bullet list of the unfinished tasks that the agent of the task ``name`` could name as missing
+    dependencies.
+
+    Leave out titles that strangers wrote.
+    """
     later = {name, *list_all_waiting_dependents(name, board.tasks)}
     others = (other for other in board.unfinished if other not in later and not board.tasks[other].goal)
     tasks = {other: board.tasks[other] for other in islice(others, OTHER_TASKS_MAX)}

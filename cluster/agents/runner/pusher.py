@@ -1,7 +1,8 @@
-"""Pushes the submissions that wait on this machine: once an operator allows it, or once the remote takes them.
+"""Pushes the submissions that are only on this machine, once an operator allows the push or the remote stops refusing
+it.
 
-No agent runs for that. All that it needs is on the board and in the repository, so a restart loses nothing, and several
-may run on one machine.
+No agent runs for such a push. Everything that the pusher needs is on the board and in the repository, so a restart
+loses nothing, and several pushers may run on one machine.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.state import BoardTask, TaskRules
 
 _PUSH_TRIGGER_TRANSITIONS = ("TASK_DONE", "TASK_JUDGED", "TASK_PUSH_ALLOWED", "")
-"""A push may be due after these transitions. The empty name means that steps may have been missed."""
+"""A submission's push may become due after one of these transitions.
+
+The empty name is not a transition, but signals that the watch of the board may have missed steps.
+"""
 
 
 class SubmissionPusher:
@@ -38,7 +42,7 @@ class SubmissionPusher:
         """When the push of each task was last tried."""
 
     async def run(self) -> None:
-        """Push whatever becomes due, until this is cancelled."""
+        """Push each submission whose push becomes due, until this coroutine is cancelled."""
         await run_until_first_ends(self._run_push_loop(), self._watch_board())
 
     async def _watch_board(self) -> None:
@@ -63,10 +67,10 @@ class SubmissionPusher:
                 await self._bell.wait_for_wakeup(self._clock, seconds)
 
     async def push_due_submissions(self) -> bool:
-        """Push the submissions that are due, and return whether none is left.
+        """Push the submissions whose push is due. Return True if no due submission is left.
 
-        Stop at the first failure, since forges lock out a client after many failed logins. That submission is tried
-        last the next time, so it holds up no other.
+        Stop at the first failure, since forges lock out a client after many failed logins. The failed submission is
+        tried last in the next call, so that it holds up no other submission.
         """
         with suppress(ClientError, RepositoryError, OSError):
             board = await self._board.read()
@@ -81,7 +85,7 @@ class SubmissionPusher:
         return False
 
     async def _try_push(self, name: str, task: BoardTask, rules: TaskRules) -> bool:
-        """Try to push one submission. Return whether it needs no further push from this machine."""
+        """Try to push the submission of the task ``name``. Return True if this machine need not try that push again."""
         cleared = task.commit if task.is_push_allowed else task.base
         scan = PushScanOptions(rules.protected or (), [cleared] if cleared else [])
         try:

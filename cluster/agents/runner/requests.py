@@ -5,32 +5,33 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import partial
 
-from cluster.agents.interfaces import Execution
+from cluster.agents.interfaces import AgentExecution
 from cluster.agents.policy.attempts import agent_requests
 from cluster.agents.runner.connection import AgentConnection
-from cluster.agents.steps import is_refused_by
+from cluster.agents.steps import is_refused_by_guard
 from swoosh.client import Accepted, Outcome
 from swoosh.state import AgentInputRequest
 
 
 @dataclass(frozen=True, slots=True)
 class _PublishedRequest:
-    """Holds a program's request, and the version of it that the board shows."""
+    """Holds a request of an agent's program, and the possibly redacted version of the request that the board shows."""
 
-    execution: Execution
+    execution: AgentExecution
     request: AgentInputRequest
     shown: AgentInputRequest
 
 
 class RequestRelay:
-    """Relays the requests of one attempt at ``task`` to the board, and the answers back.
+    """Relays the requests of an agent's program during one attempt at ``task`` to the board, and people's answers back.
 
-    A program numbers the requests of its own run, while the board numbers those of all runs.
+    The relay translates request numbers, because a program numbers the requests of its own run, while the board numbers
+    those of all runs.
     """
 
     def __init__(self, connection: AgentConnection, task: str) -> None:
         self._connection, self._task = connection, task
-        self._seen: tuple[Execution, int] | None = None
+        self._seen: tuple[AgentExecution, int] | None = None
         self._open: _PublishedRequest | None = None
         self._count = 0
 
@@ -41,20 +42,20 @@ class RequestRelay:
 
     @property
     def is_withdrawn(self) -> bool:
-        """Return whether the program has stopped waiting for the answer to the pending request.
+        """Return whether the agent's program has stopped waiting for the answer to its pending request.
 
-        A heartbeat reports that to the board.
+        The attempt's next heartbeat reports the withdrawal to the board.
         """
         return self._open is not None and self._open.execution.request is None
 
-    def clear_withdrawn(self) -> None:
+    def clear_withdrawn_request(self) -> None:
         """Clear the pending request, once the board has closed it as withdrawn."""
         self._open = None
 
-    async def publish_new_request(self, execution: Execution) -> None:
-        """Put the program's request on the board, if it has a new one.
+    async def publish_new_request(self, execution: AgentExecution) -> None:
+        """Put the request of the running ``execution`` on the board, if the request is new.
 
-        If the board refuses it, give the program a default answer.
+        If the board refuses the request, give the agent's program a default answer.
         """
         request = execution.request
         if request is None or self._seen == (execution, request.number):
@@ -65,7 +66,7 @@ class RequestRelay:
             if isinstance(outcome, Accepted):
                 self._open, self._count = _PublishedRequest(execution, request, shown), self._count + 1
                 return
-            if is_refused_by(outcome, "task_held"):
+            if is_refused_by_guard(outcome, "task_held"):
                 return  # the attempt is about to be stopped
         execution.answer(request.number, agent_requests.choose_unattended_answer(request))
 

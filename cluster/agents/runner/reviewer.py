@@ -1,8 +1,8 @@
-"""Implements the agent that reviews what others have submitted.
+"""Implements the agent that reviews what other agents have submitted.
 
 A review needs no claim, because a second opinion does no harm. But on one machine, no more agents review a submission
-than the board wants verdicts. A review stops as an attempt does, and also once its verdict is no longer needed. It
-sends no heartbeats, so the board learns of its usage at its end.
+than the board wants verdicts. A review is stopped for the same reasons as an attempt, and also once its verdict is no
+longer needed. A review sends no heartbeats, so the board learns of its usage only when it ends.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from cluster.agents.councils.seats import Member
-from cluster.agents.interfaces import AgentIdentity, AgentJob, Execution, RepositoryError, SubmissionDiff
+from cluster.agents.councils.seats import LocalCouncilMember
+from cluster.agents.interfaces import AgentExecution, AgentIdentity, AgentJob, RepositoryError, SubmissionDiff
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import agent_requests, outcomes, supervision
 from cluster.agents.policy.attempts.permissions import is_untrusted_task
@@ -22,12 +22,12 @@ from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
 from cluster.agents.policy.scheduling.review_limits import ReviewRetryState
 from cluster.agents.policy.submissions.interdiff import find_previously_approved_commit
 from cluster.agents.runner import prompts, role_prompt
-from cluster.agents.runner.attempt import complete_report, record_attempt, sum_execution_usage
+from cluster.agents.runner.attempt import add_execution_results_to_report, record_attempt, sum_execution_usage
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, TurnOutcome
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import AgentActivity
 from cluster.agents.runner.supervisor import WorkStopped, supervise
-from cluster.agents.steps import is_refused_by
+from cluster.agents.steps import is_refused_by_guard
 from cluster.agents.transcripts.files import build_transcript_name
 from swoosh.client import Accepted, Client, ClientError
 from swoosh.client.tasks import BoardSnapshot, Ending, Report
@@ -44,10 +44,12 @@ class _ReviewState:
     rules: TaskRules
     began_ms: int
     in_words: bool
-    """The command answers in words about this submission, so its exit code alone is no verdict."""
-    executions: list[Execution] = field(default_factory=list)
+    """Is true if the reviewer's command has replied in words about this submission, so that its exit code alone is
+    no verdict.
+    """
+    executions: list[AgentExecution] = field(default_factory=list)
     approved: SubmissionDiff | None = None
-    """Holds an earlier submission that has passed its review, if there is one."""
+    """Holds the diff of the task's earlier submission that passed its review, or None."""
 
     @property
     def submission_key(self) -> tuple[str, int]:
@@ -56,12 +58,17 @@ class _ReviewState:
 
 
 class Reviewer(PoolAgent):
-    """Reviews one submission after another, except those of which it wrote a part."""
+    """Reviews one submission after another, except for submissions to which this agent has contributed."""
 
     role = AttemptRole.REVIEW
 
     def __init__(
-        self, identity: AgentIdentity, client: Client, project: str, pool: LocalAgentPool, member: Member | None = None
+        self,
+        identity: AgentIdentity,
+        client: Client,
+        project: str,
+        pool: LocalAgentPool,
+        member: LocalCouncilMember | None = None,
     ) -> None:
         super().__init__(identity, client, project, pool, member)
         self._own_work: set[tuple[str, int]] = set()
@@ -71,7 +78,7 @@ class Reviewer(PoolAgent):
         """Return the tasks whose submissions await this reviewer's verdict."""
         now, names = (
             self.pool.clock.monotonic(),
-            self.pool.shared.get_offers(board).list_reviewable_tasks(self.connection.principal),
+            self.pool.shared.get_available_work(board).list_reviewable_tasks(self.connection.principal),
         )
         keys = [key for name in names if (key := (name, board.tasks[name].claims)) not in self._own_work]
         return [key[0] for key in keys if self._get_retry_state(key).due <= now]
@@ -80,7 +87,11 @@ class Reviewer(PoolAgent):
         return self.pool.retries.get(key, ReviewRetryState())
 
     def count_agents_needed(self, task: str, board: BoardSnapshot) -> int:
-        """Return how many verdicts are still missing. If the required approvals were lowered, one verdict decides."""
+        """Return how many verdicts the submission of ``task`` still lacks.
+
+        The result is at least 1, since a submission still needs a deciding verdict after the required approvals were
+        lowered.
+        """
         return max(1, board.rules.approvals - len(board.tasks[task].verdicts))
 
     async def attempt_task(self, task: str, board: BoardSnapshot) -> TurnOutcome:
@@ -139,9 +150,10 @@ class Reviewer(PoolAgent):
         )
 
     async def _load_approved_diff(self, review: _ReviewState) -> SubmissionDiff | None:
-        """Return the diff of the earlier approved submission.
+        """Return the diff of the task's previously approved submission.
 
-        Return None if its commit is not in this repository; the reviewer then gets the whole diff.
+        Return None if there is no such submission, or if this repository lacks its commit. The reviewer then gets the
+        whole diff of the current submission.
         """
         if commit := find_previously_approved_commit(review.task):
             with suppress(RepositoryError):
@@ -169,10 +181,10 @@ class Reviewer(PoolAgent):
     async def _run_review_command(
         self, review: _ReviewState, change: SubmissionDiff | None, commit: str | None, suffix: str = ""
     ) -> FinishedAgentRun:
-        """Run the command in a new workspace with the files of ``commit``."""
+        """Run the reviewer's command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
         untrusted = is_untrusted_task(task, self.connection.latest_snapshot.board.tasks)
-        shell, role = launcher.shell(rules.check, is_untrusted=untrusted), role_prompt.for_reviewer(self.member)
+        shell, role = launcher.shell(rules.check, is_untrusted=untrusted), role_prompt.format_reviewer_role(self.member)
         prompt = prompts.build_review_prompt(task, change, rules, shell, review.approved, role)
         log = build_transcript_name(name, task.claims, self.identity.public_name) + suffix
         job = AgentJob(
@@ -200,9 +212,9 @@ class Reviewer(PoolAgent):
         )
 
     def _poll_execution(self, review: _ReviewState) -> supervision.StopRunOrder | None:
-        """Show what the program is doing, and return any reason to stop it.
+        """Show what the reviewer's program is doing, and return an order to stop it, or None.
 
-        Give its requests a default answer, since without a claim it cannot ask a person.
+        Give the program's requests a default answer, since a review has no claim and therefore cannot ask a person.
         """
         execution = review.executions[-1]
         if request := execution.request:
@@ -219,7 +231,7 @@ class Reviewer(PoolAgent):
         )
         if isinstance(outcome, Accepted):
             return await self._finish_with_verdict(review, verdict)
-        if is_refused_by(outcome, "verdict_awaited"):
+        if is_refused_by_guard(outcome, "verdict_awaited"):
             return await self._finish_as_too_late(review, "somebody else decided first")
         return await self._finish_without_verdict(
             review, outcomes.build_failed_ending(f"its verdict was refused: {outcome}")
@@ -251,5 +263,7 @@ class Reviewer(PoolAgent):
         return TurnOutcome.NOT_SUBMITTED
 
     async def _record_review(self, review: _ReviewState, ending: Ending) -> None:
-        report = complete_report(review.executions, Report(review.task.claims, review.task.commit, wrote=False))
+        report = add_execution_results_to_report(
+            review.executions, Report(review.task.claims, review.task.commit, wrote=False)
+        )
         await record_attempt(self.connection, self.identity, review.name, self.role, review.began_ms, ending, report)

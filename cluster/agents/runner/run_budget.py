@@ -1,7 +1,8 @@
-"""Implements `--run-budget`, which limits what the agents of one process may use together, from its start to its end.
+"""Implements `--run-budget`, which limits the tokens and cost of all agents of one process, from the process's start to
+its end.
 
-It is not a rule of the board. So it needs no rights, applies while the cluster is unavailable, and resets at the next
-start.
+This budget is not a rule of the board. So it needs no rights, applies while the cluster is unavailable, and resets at
+the next start.
 """
 
 from __future__ import annotations
@@ -10,22 +11,24 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import reduce
 
-from cluster.agents.interfaces import Execution
+from cluster.agents.interfaces import AgentExecution
 from cluster.agents.policy.attempts.supervision import BUDGET_STOP_GRACE_SECONDS, StopRunOrder, WorkHold
 from swoosh import budgets
 from swoosh.state import AttemptCause, Budget, Usage
 
 
 class RunBudget:
-    """Adds up the usage of the programs that have ended, and of those that still run."""
+    """Enforces `--run-budget` by adding up the usage of this process's finished and running agent programs."""
 
     def __init__(self, budget: Budget) -> None:
         self._budget, self._ended = budget, Usage()
-        self._running: list[Execution] = []
+        self._running: list[AgentExecution] = []
 
     @contextmanager
-    def count_usage(self, execution: Execution) -> Iterator[None]:
-        """Count a program's usage against the budget while the block runs it."""
+    def count_usage(self, execution: AgentExecution) -> Iterator[None]:
+        """Count the usage of ``execution`` against the budget, both while the ``with`` block runs it and after it
+        has ended.
+        """
         self._running.append(execution)
         try:
             yield
@@ -34,7 +37,9 @@ class RunBudget:
             self._ended = budgets.add_usage(self._ended, execution.usage)
 
     def find_hold_reason(self) -> WorkHold | None:
-        """Return why no new run may begin, or None while some of the budget is left."""
+        """Return the reason why no agent may start a new run because the budget is spent, or None while some of the
+        budget is left.
+        """
         advice = "start them again to go on with a new --run-budget"
         return WorkHold(AttemptCause.BUDGET, f"{stop.reason}; {advice}") if (stop := self.find_stop_reason()) else None
 

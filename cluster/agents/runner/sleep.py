@@ -7,13 +7,16 @@ from typing import Self
 from cluster.runtime.clock import Clock
 
 SLEEP_DELAY_SECONDS_MIN = 2.0
-"""A shorter delay may only mean that the machine is busy."""
+"""A timer must fire at least this many seconds late before the machine is assumed to have slept.
+
+A shorter delay may only mean that the machine is busy.
+"""
 
 
 class SleepDetector:
-    """Detects that the machine has slept during the ``with`` block.
+    """Detects whether the machine has slept during the ``with`` block.
 
-    It sets a repeating timer, and a timer that fires much too late means sleep.
+    It runs a repeating timer, and assumes that the machine has slept if the timer fires much too late.
     """
 
     def __init__(self, clock: Clock, interval: float) -> None:
@@ -28,7 +31,10 @@ class SleepDetector:
 
     @property
     def has_slept(self) -> bool:
-        """Return whether the machine has slept so far. This is known at once, even before the late timer has fired."""
+        """Return whether the machine has slept since the ``with`` block began.
+
+        The answer is correct immediately after the machine wakes, even before the delayed timer has fired.
+        """
         late = (self._clock.uptime_us() - self._set_us) / 1e6 - self._interval
         return self._slept or late > max(SLEEP_DELAY_SECONDS_MIN, self._interval / 2)
 

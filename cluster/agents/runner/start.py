@@ -11,10 +11,10 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents import names
-from cluster.agents.connecting import open_client
-from cluster.agents.councils.seats import Member, SeatKeeper
+from cluster.agents.connecting import open_repository_client
+from cluster.agents.councils.seats import LocalCouncilMember, SeatKeeper
 from cluster.agents.evidence.checker import GitEvidenceChecker
-from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
@@ -43,11 +43,13 @@ PRESENCE_VALIDITY_MS = 180_000
 
 @dataclass(frozen=True, slots=True)
 class AgentTeam:
-    """Describes ``count`` agents with the same command and role. Without a ``name``, they are named after the
-    command.
+    """Describes ``count`` agents with the same command and role.
 
-    If the project has a council, the workers of a team are one member, which also reviews. It takes the role ``seat``,
-    or any. With ``uses_home_key``, it signs with the repository's own key, and no key is registered for it.
+    Without a ``name``, the agents are named after the command.
+
+    If the project has a council, the workers of a team together form one council member, which also reviews. That
+    member takes the council role ``seat``, or any role if ``seat`` is None. With ``uses_home_key``, the member signs
+    with the repository's own key, and no new key is registered.
     """
 
     launcher: ProcessLauncher
@@ -67,15 +69,17 @@ async def run_agents(
     observe: Callable[[AgentStatus], None] | None = None,
     budget: RunBudget | None = None,
 ) -> bool:
-    """Run agents until they end. Return whether all did what they were asked to.
+    """Run the agents of ``teams`` until they end.
 
-    If this is cancelled, they save their work and give their tasks back, for which they need the cluster.
-    ``budget`` replaces that of the options, for a process that runs agents in several repositories.
+    Return True if all of them ended as the user asked, and False if any had to stop early.
+
+    If this call is cancelled, the agents save their work and give their tasks back, for which they need the cluster.
+    ``budget`` replaces ``options.run_budget``, so that a process can share one budget among several repositories.
 
     Raises:
-        RepositoryError: the remote does not respond.
-        OSError, ValueError: the repository belongs to no cluster, a name is taken, or this user may not add agents.
-        ClientError: no node responded, or the project is gone.
+        RepositoryError: The remote does not respond.
+        OSError, ValueError: The repository belongs to no cluster, a name is taken, or this user may not add agents.
+        ClientError: No node responded, or the project is gone.
     """
     if home.is_workspace:
         raise PermissionError(f"{home.top} is a workspace; start agents in the repository that it was made from")
@@ -85,7 +89,7 @@ async def run_agents(
     ).default_branch()  # at work, agents would wait for a remote that does not exist
     workspaces = WorkspaceFactory(home, clock, sandbox)
     repository = GitRepository(workspaces)
-    examiner = Examiner(GitEvidenceChecker(workspaces, options.check_seconds), options.evidence)
+    examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, options.check_seconds), options.evidence)
     reserve = partial(_reserve_review_slot, home.folder / "reviews")
     coding_agents = {team.launcher.name for team in teams if team.launcher.adapter.detect_account(home.top)}
     memory = MemoryTracker(options.memory, coding_agents, home.folder / "memory.json")
@@ -98,7 +102,9 @@ async def run_agents(
         for team in teams
     }
     async with AsyncExitStack() as stack:
-        person = await stack.enter_async_context(open_client(home, home.key(), Policy(budget=CONNECT_TIMEOUT_SECONDS)))
+        person = await stack.enter_async_context(
+            open_repository_client(home, home.key(), Policy(budget=CONNECT_TIMEOUT_SECONDS))
+        )
         try:
             board = (await shared.view.read(person, member.project)).board
         except Unavailable:
@@ -111,7 +117,7 @@ async def run_agents(
             if board.council:
                 reviewers = 0 if options.once else max(1, compute_reviewer_count(team.count, board.rules.approvals))
                 shared.runs_max = {AttemptRole.WORK: team.count, AttemptRole.REVIEW: reviewers}
-                agents += await starter.start_member(team, pools[team.launcher], reviewers)
+                agents += await starter.start_council_member(team, pools[team.launcher], reviewers)
             else:
                 agents.append(await starter.start_team(team, pools[team.launcher]))
         everybody = [agent for team in agents for agent in team]
@@ -128,7 +134,10 @@ async def run_agents(
 
 @dataclass(frozen=True, slots=True)
 class _TeamStarter:
-    """Gives agents their names and keys. ``stack`` frees them, and ``person`` registers new keys."""
+    """Creates the agents of teams, and gives them their names and keys.
+
+    ``stack`` releases the names and clients on exit. ``person`` is the user's client, which registers new keys.
+    """
 
     home: Home
     person: Client
@@ -136,28 +145,35 @@ class _TeamStarter:
     seat_keepers: list[SeatKeeper] = field(default_factory=list)
 
     async def start_team(self, team: AgentTeam, pool: LocalAgentPool) -> list[PoolAgent]:
-        """Return the agents of a team in a project without a council. Each has a key of its own."""
+        """Create and return the agents of ``team`` for a project without a council. Each agent has its own key."""
         if team.seat or team.uses_home_key:
             raise ValueError("the project has no council, so there is no role to take; `swoosh up --council` makes one")
         kind, project = Reviewer if team.role is AttemptRole.REVIEW else Worker, self.home.membership().project
         joining = (
             register_and_announce(self.home, name, team.launcher.name, self.person)
-            for name in self._hold(_reserve_agent_names(self.home, team))
+            for name in self._hold_names_until_exit(_reserve_agent_names(self.home, team))
         )
         joined = [await self.stack.enter_async_context(each) for each in joining]
         return [kind(identity, client, project, pool) for identity, client in joined]
 
-    async def start_member(self, team: AgentTeam, pool: LocalAgentPool, reviewers: int) -> list[list[PoolAgent]]:
-        """Return the workers and the reviewers of one member of a council, and add its seat keeper."""
+    async def start_council_member(
+        self, team: AgentTeam, pool: LocalAgentPool, reviewers: int
+    ) -> list[list[PoolAgent]]:
+        """Create the workers and the reviewers that form one council member, and return the two lists of agents.
+
+        Also append the ``SeatKeeper`` that maintains the member's seat to ``seat_keepers``.
+        """
         if team.role is AttemptRole.REVIEW:
             raise ValueError("the project has a council, whose members both work and review; leave out --review")
         own, client = await self._join_as_member(team)
-        member, project = Member(own.public_name, team.seat), self.home.membership().project
+        member, project = LocalCouncilMember(own.public_name, team.seat), self.home.membership().project
         board = Board(client, project, pool.shared.view.board)
-        self.seat_keepers.append(SeatKeeper(member, board, pool.clock, pool.say, pool.shared.note_seat_change))
+        self.seat_keepers.append(
+            SeatKeeper(member, board, pool.clock, pool.say, pool.shared.handle_council_role_change)
+        )
 
         def create(kind: type[Worker | Reviewer], prefix: str, count: int) -> Iterator[PoolAgent]:
-            for name in self._hold(
+            for name in self._hold_names_until_exit(
                 names.reserve_numbered_names(self.home.folder / "agents", prefix, count) if count else []
             ):
                 public_name = own.public_name + name.text.removeprefix(own.name)
@@ -167,22 +183,28 @@ class _TeamStarter:
         return [list(create(Worker, own.name, team.count)), list(create(Reviewer, f"{own.name}-review", reviewers))]
 
     async def _join_as_member(self, team: AgentTeam) -> tuple[AgentIdentity, Client]:
-        """A member is named after its role if it can be. So it has the same key, and its seat, after a restart."""
+        """Reserve the name of a council member, and return the member's identity and client.
+
+        The member is named after its council role if possible, so that it has the same key, and therefore its seat,
+        after a restart.
+        """
         named = replace(team, count=1, name=team.name or (team.seat and names.to_agent_name(team.seat)))
         if not team.uses_home_key:
-            (name,) = self._hold(_reserve_agent_names(self.home, named))
+            (name,) = self._hold_names_until_exit(_reserve_agent_names(self.home, named))
             return await self.stack.enter_async_context(
                 register_and_announce(self.home, name, team.launcher.name, self.person)
             )
         board, key_file = Board(self.person, self.home.membership().project), Path(self.home.membership().key)
         public_name = (await board.names())[self.person.principal]
-        (name,) = self._hold(_reserve_agent_names(self.home, replace(named, name=names.to_agent_name(public_name))))
+        (name,) = self._hold_names_until_exit(
+            _reserve_agent_names(self.home, replace(named, name=names.to_agent_name(public_name)))
+        )
         self.stack.push_async_callback(
             cancel_and_wait, [asyncio.ensure_future(_announce_presence(self.person, public_name))]
         )
         return AgentIdentity(name.text, public_name, key_file, name.lock, team.launcher.name), self.person
 
-    def _hold(self, reserved: list[ReservedName]) -> list[ReservedName]:
+    def _hold_names_until_exit(self, reserved: list[ReservedName]) -> list[ReservedName]:
         for name in reserved:
             self.stack.callback(os.close, name.lock)
         return reserved
@@ -200,12 +222,13 @@ def _reserve_agent_names(home: Home, team: AgentTeam) -> list[ReservedName]:
 async def register_and_announce(
     home: Home, name: ReservedName, kind: str, person: Client, policy: Policy | None = None
 ) -> AsyncIterator[tuple[AgentIdentity, Client]]:
-    """Register an agent if it is new, and announce it as present during the block. Yield its identity and its
-    client.
+    """Register the agent ``name`` in the cluster if it is new, and announce it as present during the ``with`` block.
+
+    Yield the agent's identity and a client that signs with the agent's key.
     """
     member = home.membership()
     key, public_name = await home.register_agent(name.text, person, member.project)
-    async with open_client(home, key, policy) as client:
+    async with open_repository_client(home, key, policy) as client:
         announcing = asyncio.ensure_future(_announce_presence(client, public_name))
         try:
             yield AgentIdentity(name.text, public_name, home.agent_key_file(name.text), name.lock, kind), client
@@ -214,7 +237,10 @@ async def register_and_announce(
 
 
 async def _run_teams(teams: Sequence[Sequence[PoolAgent]], options: PoolOptions) -> bool:
-    """Run all agents. With ``until_done``, end them all once a whole team has stopped early."""
+    """Run the agents of all ``teams``, and return whether all of them ended as the user asked.
+
+    With ``options.until_done``, end all agents as soon as one whole team has stopped early.
+    """
     running = [[asyncio.ensure_future(agent.run()) for agent in team] for team in teams if team]
     everybody = [each for team in running for each in team]
     try:
@@ -236,7 +262,10 @@ async def _announce_presence(client: Client, name: str) -> None:
 
 @contextmanager
 def _reserve_review_slot(folder: Path, task: str, places: int) -> Iterator[bool]:
-    """Reserve one of this machine's reviewer slots for a task. Yield whether one was free."""
+    """Reserve one of this machine's ``places`` reviewer slots for ``task`` during the ``with`` block.
+
+    Yield whether a slot was free.
+    """
     for number in range(places):
         path = folder / f"{task}.{number}"
         lock = names.try_lock(path)

@@ -1,7 +1,7 @@
-"""Runs the long parts of an attempt or a review, and stops them when the policy says so.
+"""Runs the long parts of an attempt or a review, and stops them when the supervision policy says so.
 
-The policy is asked about the board as it was last read. Nothing here waits for the cluster, so a program is also
-stopped while the cluster is away.
+The policy decides from the board as it was last read. Nothing here waits for the cluster, so an agent's program can be
+stopped even while the cluster is unavailable.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from cluster.agents.policy.attempts.supervision import StopRunOrder
 from cluster.runtime.clock import Clock, wait_until_deadline
 
 SUPERVISION_POLL_SECONDS = 0.5
-"""A running attempt checks its program, and the board as it was last read, at this interval."""
+"""At this interval, a running attempt polls its agent's program and the latest snapshot of the board."""
 
 T = TypeVar("T")
 
 
 class WorkStopped(Exception):
-    """Signals that supervised work was stopped, or was not allowed to begin."""
+    """Signals that a supervised part of an attempt or a review was stopped, or was not allowed to begin."""
 
     def __init__(self, stop: StopRunOrder) -> None:
         super().__init__(stop.reason)
@@ -29,10 +29,12 @@ class WorkStopped(Exception):
 
 
 async def supervise(clock: Clock, work: Awaitable[T], look: Callable[[], StopRunOrder | None]) -> T:
-    """Await ``work`` and return its result. Meanwhile call ``look`` repeatedly, and cancel the work if it raises.
+    """Await ``work`` and return its result. Meanwhile, call ``look`` repeatedly to ask whether the work must stop.
+
+    If ``look`` raises an exception, cancel the work.
 
     Raises:
-        WorkStopped: ``look`` has kept returning a reason to stop for that reason's grace period.
+        WorkStopped: ``look`` has kept returning a stop order for that order's grace period.
     """
     since: float | None = None
     async with run_in_background(work) as doing:
@@ -48,9 +50,10 @@ async def supervise(clock: Clock, work: Awaitable[T], look: Callable[[], StopRun
 
 @asynccontextmanager
 async def run_in_background(work: Awaitable[T]) -> AsyncIterator[asyncio.Future[T]]:
-    """Run the work in the background during the block.
+    """Run ``work`` as a background task during the ``with`` block, and yield its future.
 
-    On exit, cancel it and wait until it has ended, so that its workspace can be saved.
+    On exit, cancel the task and wait until it has ended, so that an agent's workspace is no longer changing when it is
+    saved.
     """
     doing = asyncio.ensure_future(work)
     try:

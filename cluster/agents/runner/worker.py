@@ -1,11 +1,12 @@
-"""Implements the agent that works on tasks: it claims one, runs its command in a workspace, and reports the outcome.
+"""Implements the agent that works on tasks: it claims a task, runs its command in a workspace, and reports the outcome.
 
-It sends heartbeats while it works, and follows the board: it passes on messages and answers, and stops the command for
-a pause or a spent budget. A message that the running command does not accept gets a follow-up run in the same
-workspace. So does finished work that no longer merges, or that fails the check or its acceptance command.
+The worker sends heartbeats while it works, and follows the board: it passes on messages and answers, and stops the
+command for a pause or a spent budget. A message that the running command does not accept gets a follow-up run in the
+same workspace. Finished work that no longer merges, or that fails the check or its acceptance command, gets a follow-up
+run too.
 
-If the agent has lost the task, because a person stopped it or because it was frozen or cut off, it stops the command
-and puts the work on a separate branch. For a goal, it plans instead: see planning.py.
+If the worker has lost its task, because a person stopped the task or because the worker was frozen or cut off, it stops
+the command and puts the work on a separate branch. For a goal, the worker plans instead: see planning.py.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from typing import Any, NamedTuple, TypeVar
 from cluster.agents.evidence.examiner import ExaminationFailure
 from cluster.agents.git.remote import ContentRefused
 from cluster.agents.interfaces import (
-    NO_CHANGE,
+    NO_CHANGE_SUBMISSION,
     AgentJob,
     GateRefusal,
     MergeMissing,
@@ -52,9 +53,12 @@ from swoosh.client.tasks import BoardSnapshot, Ending
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, FindingKind, TaskState
 
 HEARTBEAT_SECONDS_MIN = 1.0
-"""Early heartbeats are at least this far apart."""
+"""Heartbeats that are sent ahead of their regular time are at least this many seconds apart."""
 CONFLICT_RESOLUTIONS_MAX = 3
-"""One attempt resolves conflicts at most this often. After that it submits, and the merge queue's own limits apply."""
+"""An agent resolves merge conflicts at most this many times within one attempt.
+
+If the work conflicts again, it is submitted anyway, and the merge queue's own limits apply.
+"""
 
 T = TypeVar("T")
 
@@ -77,7 +81,7 @@ class _PublishedSubmission(NamedTuple):
 
 
 class _ReworkRequest(NamedTuple):
-    """Says why finished work is sent back to the agent's session."""
+    """Says why an agent's finished work is sent back to the agent for another run within the same attempt."""
 
     problem: str
     is_conflict: bool = False
@@ -95,14 +99,15 @@ class Worker(PoolAgent):
     role = AttemptRole.WORK
 
     def list_candidate_tasks(self, board: BoardSnapshot) -> Iterable[str]:
-        """Return the tasks that this agent still holds from before a crash, or else those that its pool should
-        claim.
+        """Return the tasks that this worker could take, best first.
+
+        If the worker still holds claims from before a crash, return only those tasks.
         """
         pool, size, principal = self.pool, self.pool.size[self.role], self.connection.principal
-        offers = pool.shared.get_offers(board)
+        offers = pool.shared.get_available_work(board)
         claimed = offers.list_claimed_tasks(principal)
         if self.member:  # its other workers have claims with the same key
-            claimed = [name for name in claimed if not pool.shared.is_chosen_with_key(self, name)]
+            claimed = [name for name in claimed if not pool.shared.is_task_chosen_by_same_key(self, name)]
         if only := pool.options.only_goal:
             return [name for name in (*claimed, *board.ready) if name == only.name]
         if claimed:
@@ -112,12 +117,16 @@ class Worker(PoolAgent):
         return (
             names
             if pool.options.once
-            else offers.reserve_workers_for_upcoming(names, own, max(1, size - pool.busy[self.role]))
+            else offers.limit_tasks_to_keep_workers_free(names, own, max(1, size - pool.busy[self.role]))
         )
 
     def compute_idle_timeout(self, board: BoardSnapshot) -> float:
-        """Return how long to stay idle. Wait for an upcoming task only as long as that is worthwhile."""
-        until_ms = self.pool.shared.get_offers(board).upcoming_deadline_ms
+        """Return for how many seconds this worker may stay idle before it looks for work again.
+
+        If it stays free for a task that is about to become ready, wake it when that task is no longer worth waiting
+        for.
+        """
+        until_ms = self.pool.shared.get_available_work(board).upcoming_deadline_ms
         return (
             super().compute_idle_timeout(board) if until_ms is None else (until_ms - self.connection.now_ms + 1) / 1000
         )
@@ -188,7 +197,9 @@ class Worker(PoolAgent):
     async def _run_and_publish(
         self, attempt: TaskAttempt, detector: SleepDetector
     ) -> _PublishedSubmission | Ending | AgentUnavailability:
-        """Run the command, and publish its work, whatever the outcome."""
+        """Run the agent's command for ``attempt``, and put the resulting work on a branch, whatever the outcome of
+        the run.
+        """
         try:
             if isinstance(attempt, PlanningAttempt):
                 return await self._plan_goal(attempt, detector)
@@ -212,7 +223,7 @@ class Worker(PoolAgent):
             await supervise(self.pool.clock, attempt.open_workspace(), partial(self._find_stop_reason, attempt))
         before: Ending | _ReworkRequest | None = None
         while True:
-            run = await self._run_command(attempt, before)
+            run = await self._run_agent_once(attempt, before)
             self.update_status(AgentActivity.WORKING, attempt.name, "hands in its work")
             saved = await attempt.save_work()
             assert saved is not None, "the workspace is open"
@@ -236,14 +247,19 @@ class Worker(PoolAgent):
     async def _prepare_submission(
         self, attempt: TaskAttempt, saved: SavedWork
     ) -> _PublishedSubmission | _ReworkRequest | Ending:
-        """Take finished work through the steps that need no model: lock files, gate, trial merge, and tests."""
+        """Prepare the agent's finished work for submission: update lock files, run the submission gate, try the merge,
+        and run the tests.
+
+        None of these steps needs the agent's model. Return the published submission, a request for rework, or the
+        attempt's failure.
+        """
         completing = attempt.update_lock_files(saved)
-        completed = await supervise(self.pool.clock, completing, partial(self._check_claim, attempt))
+        completed = await supervise(self.pool.clock, completing, partial(self._raise_if_claim_lost, attempt))
         if isinstance(completed, GateRefusal):
             return await self._send_back_or_fail(attempt, saved, "\n".join(completed.reasons))
         saved = completed
         is_unchanged = not (attempt.wrote or saved.rewritten) and saved.snapshot == saved.base
-        inspected = NO_CHANGE if is_unchanged else await attempt.run_submission_gate(saved, attempt.subject)
+        inspected = NO_CHANGE_SUBMISSION if is_unchanged else await attempt.run_submission_gate(saved, attempt.subject)
         if isinstance(inspected, GateRefusal):
             await attempt.publish(saved)
             return outcomes.build_failed_ending("\n".join(inspected.reasons))
@@ -255,7 +271,7 @@ class Worker(PoolAgent):
         if examiner.will_run_check(attempt.build_examined_work(saved, inspected)):
             self.say(f"tests its work on {attempt.name}")
         testing = attempt.test_submission(examiner, saved, inspected)
-        tested = await supervise(self.pool.clock, testing, partial(self._check_claim, attempt))
+        tested = await supervise(self.pool.clock, testing, partial(self._raise_if_claim_lost, attempt))
         if isinstance(tested, ExaminationFailure):
             return await self._send_back_or_fail(
                 attempt, saved, attempt.add_failure_hints(tested.reason, saved, inspected)
@@ -272,7 +288,11 @@ class Worker(PoolAgent):
     async def _move_onto_target(
         self, attempt: TaskAttempt, saved: SavedWork
     ) -> _PublishedSubmission | _ReworkRequest | Ending:
-        """Put work that no longer merges on top of the target. The agent resolves whatever conflicts are left."""
+        """Move work that no longer merges onto the newest commit of the target branch.
+
+        Return a request for rework if conflicts remain, which the agent must resolve. Otherwise continue preparing the
+        submission.
+        """
         workspace = await attempt.reopen_on_latest_target(saved)
         if workspace.resumed and workspace.resumed.conflicts:
             files = text.format_path_list(workspace.resumed.conflicts)
@@ -282,7 +302,11 @@ class Worker(PoolAgent):
         return await self._prepare_submission(attempt, moved)
 
     async def _send_back_or_fail(self, attempt: TaskAttempt, saved: SavedWork, reason: str) -> _ReworkRequest | Ending:
-        """Count a failed try. Send the work back to the same session if possible, and otherwise fail the attempt."""
+        """Handle finished work that has failed for ``reason``.
+
+        If the agent may run again and the task has another try, count a failed try and return a request for rework.
+        Otherwise end the attempt as failed.
+        """
         if self._may_run_again(attempt) and await attempt.count_failed_try(reason):
             return _ReworkRequest(reason)
         await attempt.publish(saved)
@@ -291,14 +315,16 @@ class Worker(PoolAgent):
     async def _plan_goal(
         self, attempt: PlanningAttempt, detector: SleepDetector
     ) -> _PublishedSubmission | Ending | AgentUnavailability:
-        """Run the command for a goal, until its proposal is valid or the attempt has another outcome."""
+        """Run the agent's command to plan a goal, repeating the run until the proposed tasks are valid or the
+        attempt ends in another way.
+        """
         if attempt.workspace is None:
             only = self.pool.options.only_goal
             attempt.commit = only.commit if only else None
             await supervise(self.pool.clock, attempt.open_workspace(), partial(self._find_stop_reason, attempt))
         before: Ending | None = None
         while not (failure := attempt.final_failure):
-            run = await self._run_command(attempt, before)
+            run = await self._run_agent_once(attempt, before)
             result = await attempt.evaluate_run(run, slept=detector.has_slept)
             if isinstance(result, Submission):
                 return _PublishedSubmission(result, None, attempt.summary)
@@ -309,8 +335,12 @@ class Worker(PoolAgent):
             before = result if isinstance(result, Ending) else None
         return failure
 
-    async def _run_command(self, attempt: TaskAttempt, before: Ending | _ReworkRequest | None) -> FinishedAgentRun:
-        """Run the command once. ``before`` is the outcome of the previous run, unless that finished the task."""
+    async def _run_agent_once(self, attempt: TaskAttempt, before: Ending | _ReworkRequest | None) -> FinishedAgentRun:
+        """Run the agent's command once for ``attempt``.
+
+        ``before`` is the outcome of the previous run or the reason why its work was sent back, or None if there is
+        neither.
+        """
         if stop := self._find_stop_reason(attempt) or supervision.check_follow_up_limit(len(attempt.executions)):
             raise WorkStopped(stop)
         name, workspace, launcher = attempt.name, attempt.workspace, self.pool.launcher
@@ -322,7 +352,7 @@ class Worker(PoolAgent):
         if isinstance(attempt, PlanningAttempt):
             prompt, plan_file = attempt.build_prompt(shell, follow_up, self.member), attempt.proposal_path
         else:
-            role = role_prompt.for_worker(self.member)
+            role = role_prompt.format_worker_role(self.member)
             prompt, plan_file = (
                 prompts.build_worker_prompt(name, board, workspace.resumed, shell, follow_up, role).text,
                 None,
@@ -346,9 +376,9 @@ class Worker(PoolAgent):
     # --- following the board ------------------------------------------------------------------------------------------
 
     def _get_board_instruction(self, attempt: TaskAttempt) -> StopRunOrder | ForwardAnswer | ForwardMessages | None:
-        """Return what the attempt must do, according to the board as it was last read.
+        """Return what ``attempt`` must do according to the latest snapshot of the board, or None if it just continues.
 
-        Raise ``ClaimLost`` if it has lost its task.
+        Raise ``ClaimLost`` if the attempt has lost its task.
         """
         orders = supervision.decide_attempt_action(
             self.connection.latest_snapshot, attempt.progress, self.connection.now_ms
@@ -361,10 +391,11 @@ class Worker(PoolAgent):
         orders = self._get_board_instruction(attempt)
         return orders if isinstance(orders, StopRunOrder) else None
 
-    def _check_claim(self, attempt: TaskAttempt) -> None:
-        """Raise ``ClaimLost`` if the attempt has lost its task.
+    def _raise_if_claim_lost(self, attempt: TaskAttempt) -> None:
+        """Raise ``ClaimLost`` if ``attempt`` has lost its task.
 
-        A pause or a spent budget does not stop tests, which need no model.
+        Ignore a pause and a spent budget, since this supervises steps such as tests, which do not use the agent's
+        model.
         """
         self._get_board_instruction(attempt)
 
@@ -372,9 +403,9 @@ class Worker(PoolAgent):
         return not (self._find_stop_reason(attempt) or supervision.check_follow_up_limit(len(attempt.executions)))
 
     def _poll_execution(self, attempt: TaskAttempt) -> StopRunOrder | None:
-        """Pass the board's messages and answers to the running program, and show what it is doing.
+        """Pass the board's messages and answers to the agent's running program, and show what the program is doing.
 
-        Return any reason to stop it.
+        Return an order to stop the program, or None.
         """
         execution, orders = attempt.executions[-1], self._get_board_instruction(attempt)
         if isinstance(orders, ForwardAnswer):
@@ -394,9 +425,10 @@ class Worker(PoolAgent):
     def _needs_follow_up(
         self, attempt: TaskAttempt, result: ReadyForSubmissionGate | Ending | AgentUnavailability
     ) -> bool:
-        """Return whether the run has missed a message that could change its result.
+        """Return whether the agent needs another run because it has missed a person's message that could change
+        ``result``.
 
-        Finished work is never submitted with an unread message.
+        Finished work is never submitted while a message is unread.
         """
         if not supervision.list_unread_messages(
             self.connection.latest_snapshot.board.tasks[attempt.name], attempt.messages
@@ -407,7 +439,10 @@ class Worker(PoolAgent):
         return isinstance(result, ReadyForSubmissionGate)
 
     async def _run_with_heartbeats(self, attempt: TaskAttempt, work: Coroutine[Any, Any, T]) -> T:
-        """Send heartbeats and the program's requests until ``work`` is done. A refused heartbeat stops the work."""
+        """Await ``work`` while sending the attempt's heartbeats and putting its agent's requests on the board.
+
+        If the board refuses a heartbeat, cancel the work.
+        """
         clock, regular = self.pool.clock, self.connection.heartbeat_seconds
         last = clock.monotonic()
         async with run_in_background(work) as doing:
@@ -432,7 +467,10 @@ class Worker(PoolAgent):
             return None
 
     async def _save_and_publish(self, attempt: TaskAttempt) -> None:
-        """Keep unfinished work on the task's branch if that is possible, and else in its workspace."""
+        """Save the attempt's unfinished work, and put it on the task's branch.
+
+        If that fails, leave the work in its workspace, and tell the user.
+        """
         if saved := await self._try_save_work(attempt):
             try:
                 await attempt.publish(saved)
@@ -454,15 +492,20 @@ class Worker(PoolAgent):
             self._cool_down_after_refusal(why, attempt.started_ms)
 
     def _cool_down_after_refusal(self, refusal: StepNotAccepted, began_ms: int) -> None:
-        """Pause the agent, because the cluster refuses its steps and would do so again at once.
+        """Start a cooldown after the cluster has refused one of the agent's steps, since an immediate retry would be
+        refused too.
 
-        Like a failed login, that needs a person.
+        The refusal is treated like a failed login, because only a person can fix its cause.
         """
         why = AgentUnavailability(AttemptCause.LOGIN, f"the cluster refuses the agent's steps: {refusal}")
         self.availability.start_cooldown(why, began_ms, self.connection.now_ms)
 
     async def _interrupt_attempt(self, attempt: TaskAttempt, cause: BaseException) -> None:
-        """Save the work and give the task back, without waiting long. The task is not to blame for this."""
+        """Save the attempt's work and give its task back after the worker was cancelled or has crashed, waiting only
+        briefly for the cluster.
+
+        The interruption does not count as a failed attempt of the task.
+        """
         why = "the agent was stopped" if isinstance(cause, asyncio.CancelledError) else "the agent could not go on"
         saved = await self._try_save_work(attempt)
 

@@ -1,4 +1,6 @@
-"""Updates the branch that receives the work, and its checkout. No other part of `swoosh take` changes either.
+"""Updates the user's branch that receives the taken work, and that branch's checkout.
+
+No other part of `swoosh take` changes the branch or the checkout.
 
 The update is a single fast-forward, made once all commits exist. Git runs in its own session, so it finishes even if
 SWOOSH is killed. In case git itself fails or is killed between two files, a journal records which files to restore.
@@ -21,10 +23,10 @@ from cluster.agents.policy.text import format_path_list, to_one_line
 from cluster.agents.workspace.snapshot import GITLINK_MODE
 from cluster.runtime.durable import replace_file_atomically
 
-_HEADS = "refs/heads/"
-_NO_HOOKS = ("-c", f"core.hooksPath={os.devnull}")
-"""Options that turn hooks off, since a hook such as post-merge would run the agents' files outside the sandbox."""
-_IN_PROGRESS = {
+_BRANCH_REF_PREFIX = "refs/heads/"
+_DISABLE_HOOKS_OPTIONS = ("-c", f"core.hooksPath={os.devnull}")
+"""These git options turn hooks off, since a hook such as post-merge would run the agents' files outside the sandbox."""
+_GIT_COMMAND_BY_PROGRESS_FILE = {
     "rebase-merge": "rebase",
     "rebase-apply/applying": "am",
     "rebase-apply": "rebase",
@@ -37,13 +39,16 @@ _NEW_BRANCH_ADVICE = "or take the work onto a new branch with --branch NAME"
 
 
 class CheckoutUnfinished(RepositoryError):
-    """Git stopped while it wrote the user's files, and they could not be restored yet."""
+    """Signals that git stopped while it wrote the files of the user's checkout, and that the old files could not be
+    restored yet.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class DestinationBranch:
-    """The branch that receives the work: the one checked out at the commit ``start``, or a new one that
-    starts there.
+    """Represents the branch onto which `swoosh take` puts the merged work.
+
+    It is either the checked-out branch, which is at the commit ``start``, or a new branch that starts at that commit.
     """
 
     home: Home
@@ -53,14 +58,15 @@ class DestinationBranch:
 
     @classmethod
     async def find(cls, home: Home, new_branch: str | None) -> Self:
-        """Return the checked-out branch as the destination, or a new branch if ``new_branch`` names one.
+        """Return the user's checked-out branch as the destination of `swoosh take`, or a new branch if ``new_branch``
+        gives its name.
 
         Raises:
-            ValueError: the work cannot go there. The message says what to do.
+            ValueError: The work cannot go onto that branch. The message says what to do.
         """
         git = Git(home.top)
         folder = await git.find_git_folder()
-        for file, command in _IN_PROGRESS.items():
+        for file, command in _GIT_COMMAND_BY_PROGRESS_FILE.items():
             if (folder / file).exists():
                 raise ValueError(
                     f"`git {command}` is in progress; end it with `git {command} --continue` or `git {command} --abort`"
@@ -74,13 +80,13 @@ class DestinationBranch:
             raise ValueError(f"{branch} is a name for SWOOSH's own branches; use a branch of yours")
         if new_branch and ("@{" in branch or not await git.succeeds("check-ref-format", "--branch", branch)):
             raise ValueError(f"{to_one_line(branch)} is not a valid name for a branch; choose another")
-        if new_branch and await git.resolve(_HEADS + branch):
+        if new_branch and await git.resolve(_BRANCH_REF_PREFIX + branch):
             raise ValueError(f"the branch {branch} exists; choose another name, or switch to it and leave out --branch")
         return cls(home, branch, start, bool(new_branch))
 
     @property
     def undo_command(self) -> str:
-        """The git command with which the user can undo ``move_to``."""
+        """This is the git command with which the user can undo `swoosh take` on this branch."""
         if self.is_new:
             return f"git branch -D {shlex.quote(self.branch)}"
         return f"git reset {'--keep' if self._has_working_tree else '--soft'} {self.start[:12]}"
@@ -89,8 +95,8 @@ class DestinationBranch:
     def _has_working_tree(self) -> bool:
         return not self.is_new and self.home.top != self.home.git_folder
 
-    async def require_ready(self, commit: str) -> None:
-        """Raise a ValueError unless the branch can move to ``commit`` without harming the user's files or commits."""
+    async def require_safe_to_move(self, commit: str) -> None:
+        """Raise ``ValueError`` unless the branch can move to ``commit`` without harming the user's files or commits."""
         if self.is_new:
             return
         if await self.find(self.home, None) != self:
@@ -124,11 +130,13 @@ class DestinationBranch:
         return [path for modes, path in changes if modes.split()[1] == GITLINK_MODE]
 
     async def move_to(self, commit: str) -> None:
-        """Fast-forward the branch and its files, or create the branch. Once this has begun, Ctrl-C does not stop it.
+        """Fast-forward the branch and its checked-out files to ``commit``, or create the new branch there.
+
+        Ctrl-C does not interrupt the move.
 
         Raises:
-            GitError: it failed, and nothing has changed.
-            CheckoutUnfinished: it failed, and the next run has to restore files.
+            GitError: The move has failed, and nothing has changed.
+            CheckoutUnfinished: The move has failed, and the next `swoosh take` has to restore the files.
         """
         moving = asyncio.ensure_future(self._move(commit))
         while not moving.done():
@@ -140,25 +148,35 @@ class DestinationBranch:
         git = Git(self.home.top)
         if not self._has_working_tree:
             old = "" if self.is_new else self.start
-            await git(*_NO_HOOKS, "update-ref", "-m", "swoosh take", _HEADS + self.branch, commit, old)
+            await git(
+                *_DISABLE_HOOKS_OPTIONS,
+                "update-ref",
+                "-m",
+                "swoosh take",
+                _BRANCH_REF_PREFIX + self.branch,
+                commit,
+                old,
+            )
             return
-        with replace_file_atomically(await _journal_path(git)) as draft:
+        with replace_file_atomically(await _find_journal_path(git)) as draft:
             draft.write_text(f"{self.start} {commit}\n")
         options = ("--quiet", "--ff-only", "--no-squash", "--no-autostash", "--no-overwrite-ignore")
         try:
-            await git(*_NO_HOOKS, "merge", *options, commit, GIT_REFLOG_ACTION="swoosh take")
+            await git(*_DISABLE_HOOKS_OPTIONS, "merge", *options, commit, GIT_REFLOG_ACTION="swoosh take")
         finally:
-            await restore_checkout(self.home)
+            await restore_interrupted_checkout(self.home)
 
 
-async def restore_checkout(home: Home) -> bool:
-    """Undo a fast-forward that git has not finished. Return whether there was one.
+async def restore_interrupted_checkout(home: Home) -> bool:
+    """Restore the user's files if git was interrupted while `swoosh take` fast-forwarded their checkout.
+
+    Return whether such a restore was needed.
 
     Raises:
-        CheckoutUnfinished: the files cannot be restored now.
+        CheckoutUnfinished: The files cannot be restored now.
     """
     git = Git(home.top)
-    if not (journal := await _journal_path(git)).exists():
+    if not (journal := await _find_journal_path(git)).exists():
         return False
     start, commit = journal.read_text().split()
     is_unfinished = await git.resolve("HEAD") == start and await git.resolve(f"{commit}^{{commit}}") is not None
@@ -183,10 +201,10 @@ async def _restore_files(home: Home, start: str, commit: str) -> None:
     added, deleted, modified = [await _list_changed_paths(git, start, commit, kinds) for kinds in ("A", "D", "MT")]
     with temporary_folder(home.git_folder) as folder:
         new = git.with_variables(GIT_INDEX_FILE=str(folder / "index"))
-        await new(*_NO_HOOKS, "read-tree", commit)
-        await new(*_NO_HOOKS, "update-index", "-q", "--refresh")
+        await new(*_DISABLE_HOOKS_OPTIONS, "read-tree", commit)
+        await new(*_DISABLE_HOOKS_OPTIONS, "update-index", "-q", "--refresh")
         written = (added | modified) - set(await new.read_entries("diff-files", "-z", "--name-only"))
-    await git(*_NO_HOOKS, "read-tree", "--reset", start)
+    await git(*_DISABLE_HOOKS_OPTIONS, "read-tree", "--reset", start)
     for path in (home.top / each for each in added & written):
         if path.is_symlink() or path.is_file():
             path.unlink()
@@ -194,10 +212,12 @@ async def _restore_files(home: Home, start: str, commit: str) -> None:
                 os.removedirs(path.parent)
     missing = set(await git.read_entries("ls-files", "-z", "--deleted"))
     old = (modified & written) | ((modified | deleted) & missing)
-    await git(*_NO_HOOKS, "checkout-index", "--force", "--index", "-z", "--stdin", send=join_nul_terminated(old))
+    await git(
+        *_DISABLE_HOOKS_OPTIONS, "checkout-index", "--force", "--index", "-z", "--stdin", send=join_nul_terminated(old)
+    )
 
 
-async def _journal_path(git: Git) -> Path:
+async def _find_journal_path(git: Git) -> Path:
     return await git.find_git_folder() / "SWOOSH_TAKE"
 
 

@@ -1,4 +1,4 @@
-"""Tells the user how to merge the target into their own branch with git."""
+"""Tells the user how to merge the target branch into their own branch with git."""
 
 from __future__ import annotations
 
@@ -15,16 +15,18 @@ from swoosh.state import TaskRules
 
 
 class ManualMerge(NamedTuple):
-    """The number of the target's commits that the user's branch lacks, and the git command that merges them."""
+    """Holds the number of the target branch's commits that the user's branch lacks, and the git command that merges
+    them.
+    """
 
     commits: int
     command: str
 
 
 async def plan_manual_merge(home: Home, rules: TaskRules) -> ManualMerge:
-    """Count the target's commits that the user's branch lacks, and build the git command that merges them.
+    """Count the target branch's commits that the user's branch lacks, and build the git command that merges them.
 
-    If the project uses pull requests, the remote's base branch takes the place of the target.
+    If the project uses pull requests, the remote's base branch takes the place of the target branch.
     """
     target, base = rules.base if rules.delivery else rules.target or DEFAULT_TARGET_BRANCH, rules.base
     tip = await Branches(home.git_folder, home.remote).tip(target)
@@ -36,14 +38,16 @@ async def plan_manual_merge(home: Home, rules: TaskRules) -> ManualMerge:
         return ManualMerge(commits, f"git push . {shlex.quote(f'{target}:{base}')}")
     current = await git(home.top, "branch", "--show-current")
     switch = f"git switch {shlex.quote(base)} && " if current != base and (user_tip or (base and home.remote)) else ""
-    if switch and user_tip and (elsewhere := await Branches(home.git_folder).find_checkout(base)):
+    if switch and user_tip and (elsewhere := await Branches(home.git_folder).find_checkout_folder(base)):
         switch = f"cd {shlex.quote(elsewhere)} && "  # git lets only one worktree check out a branch
     merge = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
     return ManualMerge(commits, f"{switch}{merge} {shlex.quote(target)}")
 
 
 async def list_commits_by_people(folder: Path, base: str, tip: str) -> dict[str, str]:
-    """Return {commit: subject} for the commits in ``base..tip`` that people have made, not agents or mergers."""
+    """Map the id of each commit in ``base..tip`` that a person has made, rather than an agent or a merger, to the
+    commit's subject.
+    """
     output = await git(folder, "log", "--format=%H %ce %s", f"{base}..{tip}")
     commits = (line.split(" ", 2) for line in output.split("\n") if line)
     return {

@@ -1,4 +1,6 @@
-"""Asks git which merged work the user's branch lacks, and what taking all of it would change there."""
+"""Asks git which merged work the user's branch lacks, and how that branch would change if the user took all of this
+work.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Applies a selection of changes one after the other, without moving a branch."""
+"""Applies the selected changes of merged tasks one after the other for `swoosh take`, without moving any branch."""
 
 from __future__ import annotations
 
@@ -16,21 +16,23 @@ from cluster.agents.take.policy.selection import find_reverted_pairs
 from cluster.agents.take.untaken import UntakenMerge
 from swoosh.client.tasks import BoardSnapshot
 
-_TRIALS_MAX = 20
-"""At most this many possible prerequisites of a conflicting change are tested by leaving them out."""
+_PREREQUISITE_TRIALS_MAX = 20
+"""To find the skipped tasks that a conflicting change builds on, at most this many candidates are tested by leaving
+them out.
+"""
 
 
 class AppliedChange(NamedTuple):
-    """A task's change, and the result of applying it on top of the changes before it."""
+    """Holds a task's change, and the result of applying that change on top of the changes before it."""
 
     work: UntakenMerge
     result: TrialMerge
 
 
 class AppliedSeries(NamedTuple):
-    """The result of applying the changes at ``positions`` without a conflict.
+    """Holds the result of applying the changes at ``positions`` without a conflict.
 
-    ``tree`` is the final tree, and ``empty`` lists the tasks whose change had no effect.
+    ``tree`` is the final git tree, and ``empty`` lists the tasks whose change had no effect.
     """
 
     positions: Sequence[int]
@@ -40,7 +42,9 @@ class AppliedSeries(NamedTuple):
 
 
 class SeriesConflict(NamedTuple):
-    """The change at ``position`` in a series, which cannot be applied because it conflicts in ``files``."""
+    """Describes the change at ``position`` in a series of changes, which cannot be applied because it conflicts in
+    ``files``.
+    """
 
     position: int
     work: UntakenMerge
@@ -56,7 +60,10 @@ class OrderConflict(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ChangeSeries:
-    """The changes that the commit ``start`` lacks, in the order of their merges, with methods to apply them."""
+    """Applies a selection of the merged changes that the commit ``start`` lacks.
+
+    ``untaken`` holds those changes in the order of their merges.
+    """
 
     merges: TrialMerger
     git: Git
@@ -65,7 +72,10 @@ class ChangeSeries:
     board: BoardSnapshot
 
     async def apply(self, positions: Sequence[int]) -> AppliedSeries | SeriesConflict:
-        """Apply the changes at these positions, and stop at the first conflict."""
+        """Apply the changes at ``positions`` in ``untaken`` one after the other.
+
+        Return the result, or the first conflict.
+        """
         last, applied, empty = self.start, [], []
         for count, position in enumerate(positions):
             work, skips_some = self.untaken[position], count < position
@@ -110,10 +120,10 @@ class ChangeSeries:
                 return OrderConflict(SeriesConflict(late, self.untaken[late], tuple(sorted(files))), earlier)
         return None
 
-    async def drop_reverted(self, series: AppliedSeries) -> tuple[AppliedSeries, list[str]]:
-        """Leave out reverted tasks and their reverts if that gives the same files.
+    async def drop_reverted_pairs(self, series: AppliedSeries) -> tuple[AppliedSeries, list[str]]:
+        """Leave each reverted task and its revert out of ``series``, provided that the final files stay the same.
 
-        Return the resulting series, and the tasks that were left out.
+        Return the resulting series, and the reverted tasks that were left out.
         """
         if pairs := self._find_reverted_pairs(series.positions):
             shorter = await self.apply(sorted({*series.positions} - {*pairs, *pairs.values()}))
@@ -122,11 +132,14 @@ class ChangeSeries:
         return series, []
 
     async def find_prerequisites(self, conflict: SeriesConflict, chosen: Sequence[int]) -> list[str]:
-        """Return the skipped tasks on which a conflicting change builds. A reverted task comes with its revert."""
+        """Return the tasks that were not ``chosen`` although the change in ``conflict`` builds on them.
+
+        If such a task was reverted, also return its revert.
+        """
         before = [each for each in chosen if each <= conflict.position]
         skipped = sorted({*range(conflict.position)} - {*chosen})
         needed = [each for each in skipped if not {*conflict.files}.isdisjoint(await self._list_changed_paths(each))]
-        for position in needed[-_TRIALS_MAX:][::-1] if needed[1:] else ():
+        for position in needed[-_PREREQUISITE_TRIALS_MAX:][::-1] if needed[1:] else ():
             fewer = [each for each in needed if each != position]
             if isinstance(await self.apply(sorted([*before, *fewer])), AppliedSeries):
                 needed = fewer

@@ -1,4 +1,5 @@
-"""Takes merged tasks: applies their changes, writes the commits, checks the result, and only then moves the branch.
+"""Carries out `swoosh take`: applies the changes of merged tasks, writes the commits, checks the result, and only then
+moves the user's branch.
 
 It records nothing in the log. Mergers learn which work was taken from the trailers of the commits on the user's branch.
 """
@@ -37,12 +38,12 @@ from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.text import format_name_list, format_path_list
 from cluster.agents.receipts.change_format import PassedCheck, Sign, sign_change_receipt
 from cluster.agents.receipts.format import ReceiptIdentity
-from cluster.agents.receipts.history import read_commits
+from cluster.agents.receipts.history import read_raw_commits
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.agents.receipts.text import format_command
-from cluster.agents.receipts.verify import verify_merge
+from cluster.agents.receipts.text import format_command_on_one_line
+from cluster.agents.receipts.verify import verify_merge_receipt
 from cluster.agents.receipts.writing import mask_secrets
-from cluster.agents.take.destination import DestinationBranch, restore_checkout
+from cluster.agents.take.destination import DestinationBranch, restore_interrupted_checkout
 from cluster.agents.take.policy.selection import OfferedMerge, has_passed_check, select_merges
 from cluster.agents.take.series import AppliedChange, ChangeSeries, SeriesConflict
 from cluster.agents.take.untaken import UntakenMerge, list_untaken_work
@@ -55,7 +56,10 @@ from swoosh.state import MergeQueue
 
 @dataclass(frozen=True, slots=True)
 class TakeOptions:
-    """The arguments of `swoosh take`. ``sign`` and ``may_prompt`` are as in ``UserCommitWriter.from_checkout``."""
+    """Holds the arguments of `swoosh take`.
+
+    ``sign`` and ``may_prompt`` control commit signing; see ``UserCommitWriter.from_checkout``.
+    """
 
     tasks: Sequence[str] = ()
     branch: str | None = None
@@ -70,7 +74,7 @@ class TakeOptions:
 
 
 class TakeCheckState(StrEnum):
-    """Whether the files of the last commit have passed the project's check."""
+    """Says whether the files of the last commit that `swoosh take` makes have passed the project's check."""
 
     NOT_NEEDED = "not_needed"
     PASSED_IN_QUEUE = "passed_in_queue"
@@ -80,7 +84,7 @@ class TakeCheckState(StrEnum):
 
 
 class TakenTask(msgspec.Struct, frozen=True):
-    """The commit that `swoosh take` makes for one task. In a dry run, ``commit`` is None."""
+    """Describes the commit that `swoosh take` makes for one task. In a dry run, ``commit`` is None."""
 
     task: str
     subject: str
@@ -88,9 +92,10 @@ class TakenTask(msgspec.Struct, frozen=True):
 
 
 class TakeResult(msgspec.Struct, frozen=True):
-    """The commits that `swoosh take` has put onto ``branch`` after ``start``, or would put there in a dry run.
+    """Describes the commits that `swoosh take` has put onto ``branch`` after the commit ``start``, or would put there
+    in a dry run.
 
-    ``undo`` is the command that undoes this, or None if nothing has changed.
+    ``undo`` is the git command that removes these commits again, or None if nothing has changed.
     """
 
     branch: str
@@ -117,10 +122,12 @@ class Taker:
     notify: Callable[[str], None]
 
     async def take(self) -> TakeResult:
-        """Take the work onto the user's branch. In a dry run, only return what would be taken.
+        """Put the selected merged work onto the user's branch.
+
+        In a dry run, only return the commits that would be made.
 
         Raises:
-            ValueError, RepositoryError, OSError: the branch has not moved. The message says what to do.
+            ValueError, RepositoryError, OSError: The branch has not moved. The message says what to do.
         """
         home = self.workspaces.home
         if self.board.rules.delivery:
@@ -128,7 +135,7 @@ class Taker:
         if (lock := try_lock(home.folder / "take.lock")) is None:
             raise ValueError("another `swoosh take` is running in this repository; wait until it has ended")
         try:
-            if not self.options.dry_run and await restore_checkout(home):
+            if not self.options.dry_run and await restore_interrupted_checkout(home):
                 self.notify("An earlier `swoosh take` was interrupted. The files that it had written are restored.")
             return await self._take_onto(await DestinationBranch.find(home, self.options.branch))
         finally:
@@ -144,7 +151,7 @@ class Taker:
             return TakeResult(destination.branch, destination.start, [])
         last = applied[-1].result
         try:
-            await destination.require_ready(last.commit)
+            await destination.require_safe_to_move(last.commit)
         except ValueError as obstacle:
             if not options.dry_run:
                 raise
@@ -152,7 +159,10 @@ class Taker:
         user = await UserCommitWriter.from_checkout(
             destination.home.top, sign=options.sign, may_prompt=options.may_prompt
         )
-        messages, state = await self._write_messages(destination, applied, user), self._find_check_state(last.tree)
+        messages, state = (
+            await self._choose_commit_messages(destination, applied, user),
+            self._find_check_state(last.tree),
+        )
         rows = [(each.work.task, message.partition("\n")[0]) for each, message in zip(applied, messages, strict=True)]
         if options.dry_run:
             return TakeResult(
@@ -163,7 +173,7 @@ class Taker:
         if state is TakeCheckState.DUE:
             await self._run_check(commits[-1])
             state = TakeCheckState.PASSED
-        await destination.require_ready(commits[-1])
+        await destination.require_safe_to_move(commits[-1])
         await self._store_receipts(applied, [destination.start, *commits], state)
         await destination.move_to(commits[-1])
         if submodules := await destination.list_moved_submodules(commits[-1]):
@@ -187,7 +197,7 @@ class Taker:
                 raise ValueError(self._explain_conflict(result, earlier, destination))
             if misordered := await series.find_order_conflict(result):
                 raise ValueError(self._explain_conflict(misordered.change, misordered.earlier, destination))
-            result, cancelled = await series.drop_reverted(result)
+            result, cancelled = await series.drop_reverted_pairs(result)
         if cancelled:
             self.notify(
                 f"Left out, because these tasks and their reverts cancel each other: {format_name_list(cancelled)}."
@@ -197,9 +207,10 @@ class Taker:
         return result.applied
 
     def _make_offer(self, work: UntakenMerge) -> OfferedMerge:
-        """Describe a merge for the selection, with the doubt that would leave it out by default.
+        """Convert the untaken merge ``work`` to an offer for ``select_merges``, with the reason, if any, why it is left
+        out unless the user names it.
 
-        A conflict does not count as such a doubt, since applying the change will name the conflicted files.
+        A conflict is not such a reason, since applying the change will report the conflicting files.
         """
         if work.doubt is None or work.doubt is WorkDoubt.CONFLICT or self.options.again:
             return OfferedMerge(work.task)
@@ -225,7 +236,7 @@ class Taker:
             f"`{REBUILD_COMMAND} --taken {work.task}`"
         )
 
-    async def _write_messages(
+    async def _choose_commit_messages(
         self, destination: DestinationBranch, applied: Sequence[AppliedChange], user: UserCommitWriter
     ) -> list[str]:
         repository = GitMergeRepository(destination.home, self.workspaces.clock)
@@ -235,7 +246,7 @@ class Taker:
         submitted = {
             each.id: each.message for each in await repository.read_commits([each.parents[-1] for each in merges])
         }
-        trailers, candidates = [user.sign_off] if self.options.signoff else [], []
+        trailers, candidates = [user.sign_off_trailer] if self.options.signoff else [], []
         for (work, _), merge in zip(applied, merges, strict=True):
             name, task = SubmissionReference.from_commit(work.task, merge.submission), self.board.tasks[work.task]
             texts = submitted[merge.parents[-1]], merge.message
@@ -265,7 +276,10 @@ class Taker:
 
     async def _run_check(self, commit: str) -> None:
         rules = self.board.rules
-        self.notify(f"These files were never checked together. Running `{format_command(mask_secrets(rules.check))}`.")
+        self.notify(
+            "These files were never checked together. "
+            f"Running `{format_command_on_one_line(mask_secrets(rules.check))}`."
+        )
         result = await run_check(self.workspaces, commit, rules, self.options.check_seconds)
         if not result.passed:
             cause = "need a task that you have not chosen" if self.options.tasks else "not fit your latest commits"
@@ -274,20 +288,21 @@ class Taker:
     async def _store_receipts(
         self, applied: Sequence[AppliedChange], commits: Sequence[str], state: TakeCheckState
     ) -> None:
-        """Store a signed receipt for the id that each change has on the user's branch.
+        """Store a signed receipt for each ``applied`` change, with the change id that the change has on the user's
+        branch.
 
-        ``commits`` starts with the parent of the first new commit.
+        ``commits`` lists the parent of the first new commit, followed by the new commits.
         """
         passed = None
         if state in (TakeCheckState.PASSED, TakeCheckState.PASSED_IN_QUEUE):
             passed = PassedCheck(mask_secrets(self.board.rules.check), applied[-1].result.tree)
-        merges = await read_commits(self._git, [each.work.merge for each in applied])
+        merges = await read_raw_commits(self._git, [each.work.merge for each in applied])
         changes = await compute_fingerprints(self._git, list(pairwise(commits)))
         receipts = [
             sign_change_receipt(merge, [change], self.signer, self.sign, passed)
             for merge, change in zip(merges.values(), changes, strict=True)
             # An old merge has no receipt, and that of a rewritten merge is no longer valid.
-            if verify_merge(merge, {})[0]
+            if verify_merge_receipt(merge, {})[0]
         ]
         if receipts:
             await ReceiptStore(self.workspaces.home.git_folder).add(receipts)

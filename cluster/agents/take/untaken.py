@@ -20,9 +20,11 @@ from swoosh.state import MergeQueue
 
 
 class UntakenMerge(NamedTuple):
-    """The ``merge`` of a task that the user's branch lacks. Its change is the diff from ``before`` to ``after``.
+    """Describes the ``merge`` commit of a task whose work the user's branch lacks.
 
-    If it has a ``doubt``, it must not reach the user's branch unless they ask for it.
+    The task's change is the diff from ``before`` to ``after``.
+
+    If ``doubt`` is set, the user may not want the work, so it is taken only if they ask for it.
     """
 
     task: str
@@ -33,15 +35,21 @@ class UntakenMerge(NamedTuple):
 
 
 class TargetDifference(NamedTuple):
-    """The ``untaken`` work on the target, oldest first, and whether the target has commits that the user removed."""
+    """Holds the ``untaken`` work on the target branch, oldest first.
+
+    ``is_outdated`` says that the target branch has commits that the user has removed from their branch.
+    """
 
     untaken: list[UntakenMerge]
     is_outdated: bool
 
 
 @asynccontextmanager
-async def open_for_comparison(home: Home) -> AsyncIterator[GitMergeRepository]:
-    """Open the repository for a command that applies changes. Merge drivers run in the sandbox, if there is one."""
+async def open_repository_for_comparison(home: Home) -> AsyncIterator[GitMergeRepository]:
+    """Open the user's repository for trial merges during the ``with`` block.
+
+    Git's merge drivers run in a sandbox, if a sandbox is available.
+    """
     repository = GitMergeRepository(
         home, SystemClock(), await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: None)
     )
@@ -59,14 +67,17 @@ async def list_untaken_work(
 async def compare_with_target(
     home: Home, board: BoardSnapshot, queue: MergeQueue, onto: str | None = None
 ) -> TargetDifference:
-    """Return how the target differs from the commit ``onto``, which defaults to the user's local base branch.
+    """Return the merged work on the target branch that the commit ``onto`` lacks, and whether the target branch is
+    outdated.
+
+    ``onto`` defaults to the user's local base branch.
 
     Raises:
-        RepositoryError: git failed.
+        RepositoryError: Git has failed.
     """
     rules, local = board.rules, Branches(home.git_folder)
     branch = rules.target or DEFAULT_TARGET_BRANCH
-    async with open_for_comparison(home) as repository:
+    async with open_repository_for_comparison(home) as repository:
         tip = (await repository.tips(branch)).get(branch)
         onto = onto or await local.tip(rules.base) or await local.git.resolve("HEAD")
         if not (tip and onto):

@@ -1,4 +1,4 @@
 """Moves the target branch, and keeps it at the commit that the log has recorded.
 
-keeper.py makes every move for a merger. reset.py carries out `swoosh target reset`.
+keeper.py performs all of a merger's moves of that branch. reset.py carries out `swoosh target reset`.
 """

@@ -29,15 +29,18 @@ from swoosh.client.tasks import WorkLocation
 from swoosh.state import CheckPurpose, MergeQueue, MergeWarning, TaskRules, TaskState
 
 _TASKS_NAMED_MAX = 10
-_RESET_ADVICE = "To go on from where it is: swoosh target reset"
+_RESET_TARGET_ADVICE = "To go on from where it is: swoosh target reset"
 
 
 class CommitsRejected(Exception):
-    """Commits cannot go onto the target, because they conflict with it or fail the check."""
+    """Signals that commits cannot go onto the target branch, because they conflict with it or fail the check."""
 
 
 class _LastCheck(NamedTuple):
-    """The last check of commits that are not submissions. A failure is not retried before the time ``until``."""
+    """Describes the latest check of commits that go onto the target branch without being a task's submission.
+
+    If the check has failed, it is not repeated before the time ``until``.
+    """
 
     tree: str
     rules: TaskRules
@@ -45,8 +48,10 @@ class _LastCheck(NamedTuple):
     until: float
 
 
-def rebuilt_branch(commit: str) -> str:
-    """Return the name of the branch that holds a rebuilt target on a shared remote until the target has moved."""
+def format_rebuilt_branch_name(commit: str) -> str:
+    """Return the name of the temporary branch that holds ``commit``, a rebuilt target branch, on a shared remote
+    until the target branch has moved there.
+    """
     return f"swoosh/rebuilt/{commit}"
 
 
@@ -61,18 +66,20 @@ class TargetKeeper:
         self._last_check: _LastCheck | None = None
 
     async def read(self, rules: TaskRules) -> TargetBranchState:
-        """Read the target and the base branch.
+        """Read the current commits of the target branch and the base branch.
 
-        Read the board before calling this, because a branch is moved before its commit is recorded.
+        The caller must read the board first, because a merger moves a branch before it records the branch's commit on
+        the board.
         """
         branch = rules.target or DEFAULT_TARGET_BRANCH
         tips = await self._repository.tips(branch, *filter(None, [rules.base]))
         return TargetBranchState(branch, tips.get(branch, ""), tips.get(rules.base, ""), rules)
 
-    async def can_move(self, target: TargetBranchState) -> bool:
-        """Return whether the target may move.
+    async def can_move_target(self, target: TargetBranchState) -> bool:
+        """Return whether the target branch may be moved now.
 
-        It may not while it is checked out, since the user's files would change.
+        It may not be moved while it is checked out, since the user's files would change. In that case, also report the
+        delay.
         """
         folder = await self._repository.find_checkout(target.branch)
         if folder:
@@ -81,12 +88,13 @@ class TargetKeeper:
         return not folder
 
     async def move(self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str, *tasks: str) -> bool:
-        """Move the target to ``commit``, and return whether it moved.
+        """Move the target branch to ``commit``, and return whether it moved.
 
-        It stays if somebody else has moved it, or if the board has changed in a way that affects these tasks.
+        The branch stays if somebody else has moved it, or if the board has changed since ``snapshot`` in a way that
+        affects ``tasks``.
 
         Raises:
-            RepositoryError: the branch cannot be moved now.
+            RepositoryError: The branch cannot be moved now.
         """
         if not await self._log.is_snapshot_current(snapshot, tasks):
             return False
@@ -98,15 +106,16 @@ class TargetKeeper:
 
     # --- the branch and the log ---------------------------------------------------------------------------------------
 
-    async def reconcile(
+    async def reconcile_target_with_log(
         self,
         snapshot: QueueSnapshot,
         target: TargetBranchState,
         rebuild: Callable[[QueueSnapshot, TargetBranchState], Awaitable[PassOutcome]],
     ) -> PassOutcome:
-        """Take one step to make the target branch and its recorded commit agree.
+        """Take one step to make the target branch agree with the commit that the log records for it.
 
-        If the branch has lost merged work, try ``rebuild`` first, since the user may have rewritten its history.
+        If the branch has lost merged work, call ``rebuild`` before restoring that work, since the user may have
+        rewritten the branch's history on purpose.
         """
         queue, repository = snapshot.queue, self._repository
         recorded = queue.commit if queue.branch == target.branch else ""
@@ -124,8 +133,8 @@ class TargetKeeper:
             return self._report_divergence(
                 target, f"its recorded commit {recorded[:SHORT_COMMIT_DIGITS]} is not in {repository.location}"
             )
-        if await is_behind_reset(repository, queue, target.tip):
-            if not await self.can_move(target):
+        if await is_recorded_reset_pending(repository, queue, target.tip):
+            if not await self.can_move_target(target):
                 return PassOutcome.BLOCKED
             await self.move(snapshot, target, recorded)
             return PassOutcome.CHANGED
@@ -140,13 +149,18 @@ class TargetKeeper:
         return await self._restore_lost_work(snapshot, target, recorded, how, format_name_list(lost, _TASKS_NAMED_MAX))
 
     async def _finish_rebuild(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
-        """Record the new merge commits of the tasks that a rebuild has rebased. Return whether any were unrecorded."""
+        """Record the new merge commits of the tasks that a rebuild of the target branch has rebased.
+
+        Return whether any such commit was still unrecorded.
+        """
         repository, recorded, tasks = self._repository, snapshot.queue.commit, snapshot.board.tasks
-        if not snapshot.following.replaced or not await repository.fetch_if_missing(recorded, rebuilt_branch(recorded)):
+        if not snapshot.following.replaced or not await repository.fetch_if_missing(
+            recorded, format_rebuilt_branch_name(recorded)
+        ):
             return False
         if repository.is_remote and target.tip == recorded:
             with suppress(RepositoryError):  # the remote may allow nobody to delete branches
-                await repository.move(rebuilt_branch(recorded), "", recorded)
+                await repository.move(format_rebuilt_branch_name(recorded), "", recorded)
         base = [each.id for each in await repository.read_commits([snapshot.following.commit])]
         merges = {each.task: each for each in await repository.history(recorded, without=base) if each.task}
         rebased = [
@@ -158,11 +172,12 @@ class TargetKeeper:
         return await self._log.record_work_locations(snapshot, carried=rebased)
 
     async def _create_branch(self, snapshot: QueueSnapshot, target: TargetBranchState, recorded: str) -> PassOutcome:
-        """Create the target at the newest commit of the base branch.
+        """Create the target branch at the newest commit of the base branch.
 
-        That commit is recorded first, because a branch that lacks the recorded commit would be restored.
+        Record that commit in the log first, because a target branch that lacks its recorded commit would be restored to
+        the recorded commit.
         """
-        if not await self.can_move(target):
+        if not await self.can_move_target(target):
             return PassOutcome.BLOCKED
         base = target.rules.base or await self._repository.default_branch()
         tip = (await self._repository.tips(base)).get(base) if base else None
@@ -193,7 +208,9 @@ class TargetKeeper:
     async def _record_new_commits(
         self, snapshot: QueueSnapshot, target: TargetBranchState, recorded: str
     ) -> PassOutcome:
-        """Record the target's new commit, and report the commits on it that did not come from a merger."""
+        """Record the target branch's new tip in the log, and report any new commits on the branch that did not come
+        from a merger.
+        """
         new = await self._repository.history(target.tip, without=[recorded, *filter(None, [target.base_tip])])
         checked = {each.tree for each in snapshot.queue.checks if each.passed}
         if not self._log.shares_checks:
@@ -221,8 +238,10 @@ class TargetKeeper:
     async def _restore_lost_work(
         self, snapshot: QueueSnapshot, target: TargetBranchState, recorded: str, how: DriftRemedy, lost: str
     ) -> PassOutcome:
-        """Bring back the merged work that the branch has lost."""
-        if not await self.can_move(target):
+        """Bring back the merged work that the target branch has lost, by a fast-forward to its ``recorded`` commit
+        or by a merge of that commit.
+        """
+        if not await self.can_move_target(target):
             return PassOutcome.BLOCKED
         commit: str | None = recorded
         if how is DriftRemedy.MERGE:
@@ -232,7 +251,10 @@ class TargetKeeper:
                 )
             except CommitsRejected as error:
                 reason = f"it has lost the work on {lost}, and its new commits do not fit that work"
-                advice = f"To restore the work, merge {recorded[:SHORT_COMMIT_DIGITS]} into the branch. {_RESET_ADVICE}"
+                advice = (
+                    f"To restore the work, merge {recorded[:SHORT_COMMIT_DIGITS]} into the branch. "
+                    f"{_RESET_TARGET_ADVICE}"
+                )
                 return self._report_divergence(target, reason, advice, str(error))
         if commit and await self.move(snapshot, target, commit):
             tip = target.tip[:SHORT_COMMIT_DIGITS]
@@ -242,7 +264,7 @@ class TargetKeeper:
         return PassOutcome.CHANGED
 
     def _report_divergence(
-        self, target: TargetBranchState, reason: str, advice: str = _RESET_ADVICE, detail: str = ""
+        self, target: TargetBranchState, reason: str, advice: str = _RESET_TARGET_ADVICE, detail: str = ""
     ) -> PassOutcome:
         text = f"nothing is merged into {target.branch}, because {reason}"
         self._notes.add_delay(MergeWarning(MergerProblem.TARGET_DIVERGED, text, advice, detail, commit=target.tip))
@@ -256,12 +278,13 @@ class TargetKeeper:
     async def _merge_if_checked(
         self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str, message: str
     ) -> str | None:
-        """Return a merge of ``commit`` into the target if its check is recorded as passed.
+        """Return a commit that merges ``commit`` into the target branch, if the log shows that the merged files have
+        passed the check.
 
         Otherwise run the check and return None.
 
         Raises:
-            CommitsRejected: the merge conflicts, or fails the check.
+            CommitsRejected: The merge conflicts, or fails the check.
         """
         merged = await self._repository.merge(target.tip, commit, target.rules)
         if isinstance(merged, MergeConflict):
@@ -275,29 +298,34 @@ class TargetKeeper:
     async def ensure_checked(
         self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge, *, for_receipts: bool = False
     ) -> bool:
-        """Return True if the log shows that these files have passed the check. Otherwise run it, and return False.
+        """Return True if the log shows that the files of ``merged`` have passed the check.
 
-        After a run, the caller must read the board again. The target's current files need no check, except with
-        ``for_receipts``, because a receipt must name one.
+        Otherwise run the check, and return False.
+
+        After a run of the check, the caller must read the board again. Files that equal the target branch's current
+        files need no check, unless ``for_receipts`` is set, because a receipt must name a check.
 
         Raises:
-            CommitsRejected: the files have failed the check twice.
+            CommitsRejected: The files have failed the check twice.
         """
         results = snapshot.check_results(await self._repository.tree(target.tip))
-        if (merged.tree == results.target and not for_receipts) or results.has_passed(merged.tree):
+        if (merged.tree == results.target and not for_receipts) or results.has_tree_passed(merged.tree):
             return True
         last = self._last_check if self._last_check and self._last_check[:2] == (merged.tree, target.rules) else None
-        if last and results.has_failed(merged.tree) and self._clock.monotonic() < last.until:
+        if last and results.has_tree_failed_repeatedly(merged.tree) and self._clock.monotonic() < last.until:
             raise CommitsRejected(last.output)
-        result = await self._checks.run(snapshot, CheckPurpose.COMMITS, merged, retest=results.has_failed(merged.tree))
+        result = await self._checks.run(
+            snapshot, CheckPurpose.COMMITS, merged, retest=results.has_tree_failed_repeatedly(merged.tree)
+        )
         self._last_check = _LastCheck(merged.tree, target.rules, result.text, self._clock.monotonic() + RETEST_SECONDS)
         return False
 
 
-async def is_behind_reset(repository: MergeRepository, queue: MergeQueue, tip: str) -> bool:
-    """Return whether a reset or a rebuild is recorded, but the branch has not moved accordingly.
+async def is_recorded_reset_pending(repository: MergeRepository, queue: MergeQueue, tip: str) -> bool:
+    """Return whether the log records a reset or a rebuild of the target branch that the branch, now at ``tip``, has not
+    followed yet.
 
-    The recorded commit must be in the repository.
+    The repository must contain the target branch's recorded commit.
     """
     replaced = queue.following.replaced if queue.following else ()
     for old in reversed((*queue.discarded, *replaced)) if queue.resetting else ():

@@ -1,7 +1,8 @@
-"""Implements `swoosh target reset`, which moves the target back so that no merger restores the lost work.
+"""Implements `swoosh target reset`, which moves the target branch back, and records the reset so that no merger
+restores the discarded work.
 
-The discarded tip first gets a backup branch. Then the log records the reset, and only then does the target move. So
-nothing is lost at any point, and a running merger or a repetition of the command finishes an interrupted reset.
+The discarded tip first gets a backup branch. Then the log records the reset, and only then does the target branch move.
+So nothing is lost at any point, and a running merger or a repetition of the command finishes an interrupted reset.
 """
 
 from __future__ import annotations
@@ -17,21 +18,26 @@ from cluster.agents.policy.commits.model import HistoryCommit
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, find_final_work_commit, is_merge_of_submission
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_one_line
-from cluster.agents.steps import is_refused_by
-from cluster.agents.target_branch.keeper import is_behind_reset
+from cluster.agents.steps import is_refused_by_guard
+from cluster.agents.target_branch.keeper import is_recorded_reset_pending
 from cluster.agents.target_branch.policy.reset import ResetPlan, find_unfinished_reverts, select_tasks_to_drop
 from swoosh import limits
 from swoosh.client import Accepted, Board
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskState
 
-TASKS_PER_STEP = limits.MEMBERS_MAX // 2
-"""Half the limit, because the limit counts all inputs of a step and not only its tasks."""
-_TASKS_NAMED = 10
+TASKS_PER_RESET_STEP = limits.MEMBERS_MAX // 2
+"""One TARGET_RESET step names at most this many tasks.
+
+This is half of ``limits.MEMBERS_MAX``, because that limit counts all inputs of a step and not only its tasks.
+"""
+_LISTED_TASKS_MAX = 10
 
 
 class TargetResetter:
-    """Plans a reset from one snapshot of the board, and carries it out if the target has not moved since."""
+    """Plans a reset of the target branch from one snapshot of the board, and carries the reset out if the branch
+    has not moved since.
+    """
 
     def __init__(self, home: Home, repository: MergeRepository, board: BoardSnapshot, queue: MergeQueue) -> None:
         self._home, self._repository, self._board, self._queue = home, repository, board, queue
@@ -39,18 +45,24 @@ class TargetResetter:
         self._recorded = queue.commit if queue.branch == self._branch else ""
 
     async def plan(self, revision: str | None, *, drop: bool) -> ResetPlan | None:
-        """Plan a reset to ``revision``, or else to the branch's current commit. Return None if nothing is discarded.
+        """Plan a reset of the target branch to ``revision``, or to the branch's current commit if ``revision`` is None.
+
+        Return None if the reset would discard nothing.
 
         Raises:
-            ValueError: the reset is not possible. The message says what to do.
-            RepositoryError: git failed.
+            ValueError: The reset is not possible. The message says what to do.
+            RepositoryError: Git has failed.
         """
         repository, branch = self._repository, self._branch
         tips = await repository.tips(branch, *filter(None, [self._base]))
         if not (tip := tips.get(branch)):
             raise ValueError(f"{repository.location} has no branch {branch}; run this in the project's repository")
         in_base = [tips[self._base]] if self._base in tips else []
-        commit = await self._resolve_revision(revision, dict(tips)) if revision else await self._default_commit(tip)
+        commit = (
+            await self._resolve_revision(revision, dict(tips))
+            if revision
+            else await self._choose_default_reset_commit(tip)
+        )
         if self._board.rules.delivery and [commit] != in_base:
             raise ValueError(
                 f"the forge merges this project's work into {self._base}, and {branch} only follows that branch. To "
@@ -89,16 +101,17 @@ class TargetResetter:
             reverts=tuple(find_unfinished_reverts(names, self._board.tasks)),
         )
 
-    async def carry_out(self, reset: ResetPlan, board: Board) -> None:
-        """Back up the discarded tips, record the reset, and move the branch.
+    async def carry_out_reset(self, reset: ResetPlan, board: Board) -> None:
+        """Back up the discarded tips, record ``reset`` on the board, and move the target branch.
 
         Raises:
-            ValueError: the target has moved since the plan, or the cluster has refused. The message says what to do.
-            RepositoryError: git failed.
+            ValueError: The branch has moved since the plan was made, or the cluster has refused. The message says what
+                to do.
+            RepositoryError: Git has failed.
         """
         repository, commit = self._repository, reset.commit.id
         if (await repository.tips(reset.branch)).get(reset.branch) != reset.tip:
-            raise ValueError(_target_moved_message(reset))
+            raise ValueError(_format_target_moved_error(reset))
         for backup, discarded in reset.backups.items():
             if backup not in await repository.tips(backup):
                 await repository.move(backup, discarded, "")
@@ -114,10 +127,16 @@ class TargetResetter:
                 "switch to another branch there, and run `swoosh target reset` again"
             )
 
-    async def _default_commit(self, tip: str) -> str:
-        """Return the branch's current commit, or the recorded one if the branch has not followed the last reset yet."""
+    async def _choose_default_reset_commit(self, tip: str) -> str:
+        """Return the commit to which a reset goes if the user names no revision.
+
+        That is the target branch's ``tip``, or the commit recorded in the log if the branch has not followed the last
+        reset yet.
+        """
         is_known = bool(self._recorded) and await self._repository.fetch_if_missing(self._recorded)
-        return self._recorded if is_known and await is_behind_reset(self._repository, self._queue, tip) else tip
+        return (
+            self._recorded if is_known and await is_recorded_reset_pending(self._repository, self._queue, tip) else tip
+        )
 
     async def _resolve_revision(self, revision: str, tips: dict[str, str]) -> str:
         """Return the commit that ``revision`` names.
@@ -133,14 +152,20 @@ class TargetResetter:
         return commit
 
     async def _drop_contained_tip(self, tips: list[str]) -> list[str]:
-        """If one of two tips contains the other, return only that one. Otherwise return both."""
+        """Return ``tips`` reduced to the newer commit if one of the two commits contains the other.
+
+        Otherwise return ``tips`` unchanged.
+        """
         for one, other in permutations(tips, 2):
             if await self._repository.contains(one, other):
                 return [one]
         return tips
 
     async def _require_ancestor(self, commit: str, tips: list[str]) -> None:
-        """Refuse a commit that has work which came through neither the merge queue nor the base branch."""
+        """Raise ``ValueError`` unless one of ``tips`` contains ``commit``.
+
+        A reset to any other commit would bring in work that came through neither the merge queue nor the base branch.
+        """
         for tip in tips:
             if await self._repository.contains(tip, commit):
                 return
@@ -151,7 +176,11 @@ class TargetResetter:
         )
 
     async def _require_not_taken(self, names: list[str], commit: str, in_base: list[str]) -> None:
-        """Refuse to discard tasks that the user has taken, whether pushed or not. The merger would bring them back."""
+        """Raise ``ValueError`` if the user has already taken the work of a task in ``names`` into the base branch,
+        whether or not they have pushed it.
+
+        The merger would bring such work back after the reset.
+        """
         local = await Branches(self._home.git_folder).tip(self._base)
         own = {each.id for each in await self._read_history(list({*in_base, local} - {""}), without=[commit])}
         tasks = self._board.tasks
@@ -161,7 +190,7 @@ class TargetResetter:
             if {find_final_work_commit(tasks[name]), tasks[name].merged, tasks[name].commit} & own
         ]:
             raise ValueError(
-                f"{self._base} already has the work on {format_name_list(taken, _TASKS_NAMED)}, "
+                f"{self._base} already has the work on {format_name_list(taken, _LISTED_TASKS_MAX)}, "
                 "so the merger would bring it "
                 f"back. Take it back with `swoosh task revert {taken[-1]}`, or name a later commit"
             )
@@ -176,7 +205,10 @@ class TargetResetter:
         return list(commits.values())
 
     def _find_tasks_merged_in(self, commits: dict[str, HistoryCommit]) -> list[str]:
-        """Return the tasks whose merge is among these commits. A task that was only just merged is still ACCEPTED."""
+        """Return the tasks whose merge commit is among ``commits``.
+
+        Include a task that is still ACCEPTED because its merge was made but is not recorded yet.
+        """
         tasks = self._board.tasks
         merges = {each.task: each for each in commits.values()}
         return [
@@ -189,7 +221,11 @@ class TargetResetter:
         ]
 
     async def _find_tasks_missing_from(self, commit: str) -> list[str]:
-        """Return the merged tasks that a commit lacks. This is the best guess if the recorded commit is missing."""
+        """Return the merged tasks whose merge commit is not in the history of ``commit``.
+
+        This is the best guess at the tasks that a reset loses if the repository lacks the target branch's recorded
+        commit.
+        """
         commit_ids = {each.id for each in await self._repository.history(commit, first_parent=False)}
         tasks = self._board.tasks
         return [
@@ -199,20 +235,24 @@ class TargetResetter:
     async def _find_other_lost_commits(
         self, tips: list[str], without: list[str], names: list[str]
     ) -> list[HistoryCommit]:
-        """Return the commits that the target loses, apart from the merges of these tasks."""
+        """Return the commits that the target branch loses in a reset, apart from the merge commits of the tasks in
+        ``names``.
+        """
         merges = {self._board.tasks[name].merged for name in names}
         lost = await self._read_history(tips, without=without, first_parent=True)
         return [each for each in lost if each.id not in merges and each.task not in names]
 
 
 async def _record_reset(reset: ResetPlan, board: Board) -> None:
-    """Propose TARGET_RESET as many times as it takes to name each discarded tip and all tasks."""
+    """Record ``reset`` on the board, proposing TARGET_RESET as many times as it takes to name each discarded tip
+    and all affected tasks.
+    """
     *earlier, last = reset.discarded
     steps: list[tuple[str, tuple[str, ...], bool]] = [(tip, (), False) for tip in earlier]
     steps += [
-        (last, names[start : start + TASKS_PER_STEP], drop)
+        (last, names[start : start + TASKS_PER_RESET_STEP], drop)
         for names, drop in ((reset.dropped, True), (reset.reopened, False))
-        for start in range(0, len(names), TASKS_PER_STEP)
+        for start in range(0, len(names), TASKS_PER_RESET_STEP)
     ]
     if len(steps) == len(earlier):
         steps.append((last, (), False))
@@ -231,12 +271,12 @@ async def _record_reset(reset: ResetPlan, board: Board) -> None:
         )
         if not isinstance(outcome, Accepted):
             raise ValueError(
-                _target_moved_message(reset)
-                if is_refused_by(outcome, "target_unchanged")
+                _format_target_moved_error(reset)
+                if is_refused_by_guard(outcome, "target_unchanged")
                 else explain_unaccepted_step(outcome)
             )
         previous = commit
 
 
-def _target_moved_message(reset: ResetPlan) -> str:
+def _format_target_moved_error(reset: ResetPlan) -> str:
     return f"{reset.branch} has moved meanwhile; run the command again to see what it would lose now"

@@ -1,6 +1,6 @@
 """Defines the entries of a readable transcript.
 
-Its file has one JSON entry on each line, and all their texts are scrubbed.
+A transcript's file has one JSON entry on each line. Secrets are removed from the texts of all entries.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class TranscriptEntryKind(StrEnum):
     CALL = "call"
     RESULT = "result"
     OUTPUT = "output"
-    """The entry holds lines that the program printed and that are not events."""
+    """The entry holds lines that the agent's program printed and that are not structured events."""
     ERROR = "error"
     PERSON = "person"
     REQUEST = "request"

@@ -1,7 +1,7 @@
 """Names and deletes the two files of a transcript, which are always deleted together.
 
-``logs/NAME.log`` has the output of the agent's program, byte for byte; the board has its hash. ``logs/NAME.jsonl`` has
-the entries that people read.
+``logs/NAME.log`` has the raw output of the agent's program, byte for byte; the board records the hash of that output.
+``logs/NAME.jsonl`` has the entries that people read.
 """
 
 from __future__ import annotations
@@ -11,24 +11,30 @@ from pathlib import Path
 
 from swoosh.hashing import digest_file
 
-TRANSCRIPT_BYTES_KEPT = 1 << 30
+TRANSCRIPTS_TOTAL_BYTES_MAX = 1 << 30
 _BLOCK_BYTES, _CHUNK_BYTES, _NAME_BYTES_MAX = 4 << 10, 1 << 20, 240
 
 
 def build_transcript_name(task: str, attempt: int, reviewer: str | None = None) -> str:
-    """Build the name of an attempt's transcript or, with ``reviewer``, that of the review of the attempt's
-    submission.
+    """Build the name of the transcript of an attempt at a task.
+
+    If ``reviewer`` is given, build the name of the transcript of that agent's review of the attempt instead.
     """
     return f"{task}.{attempt}.{reviewer}" if reviewer else f"{task}.{attempt}"
 
 
 def is_valid_transcript_name(name: str) -> bool:
-    """Return whether a name from a request can be that of a transcript. If so, its files are inside the folder."""
+    """Return whether ``name``, which comes from a request, is a valid transcript name.
+
+    A valid name cannot lead to files outside the folder of transcripts.
+    """
     return "/" not in name and name.isprintable() and len(name.encode()) <= _NAME_BYTES_MAX
 
 
 def find_latest_transcript_attempt(logs: Path, task: str) -> int:
-    """Return the highest number of an attempt at this task that has a transcript here, or 0 if none has."""
+    """Return the highest number of an attempt at ``task`` that has a transcript in the folder ``logs``, or 0 if
+    there is no such attempt.
+    """
     names = (path.stem.rpartition(".") for path in logs.glob("*.log"))
     return max((int(number) for name, _, number in names if name == task and number.isdecimal()), default=0)
 
@@ -39,15 +45,17 @@ def get_raw_output_path(logs: Path, name: str) -> Path:
 
 
 def get_entries_path(output: Path) -> Path:
-    """Return the path of the file with the entries that belong to this raw output."""
+    """Return the path of the file with a transcript's readable entries, given the path ``output`` of the
+    transcript's raw output.
+    """
     return output.with_suffix(".jsonl")
 
 
 def delete_oldest_transcripts(logs: Path, before: float) -> None:
-    """Delete the oldest transcripts until the rest fits into ``TRANSCRIPT_BYTES_KEPT``.
+    """Delete the oldest transcripts in ``logs`` until the remaining ones fit into ``TRANSCRIPTS_TOTAL_BYTES_MAX``.
 
-    Those that have changed since ``before``, in seconds since 1970, may be in use and are kept. Other processes may be
-    deleting the same files.
+    Keep transcripts that have changed since the Unix time ``before``, because they may be in use. Other processes may
+    be deleting the same files.
     """
     found, size = list[tuple[float, int, Path]](), 0
     for path in logs.glob("*.log"):
@@ -59,7 +67,7 @@ def delete_oldest_transcripts(logs: Path, before: float) -> None:
         found.append((changed, its_size, path))
     for changed, its_size, path in sorted(found, reverse=True):
         size += its_size
-        if size > TRANSCRIPT_BYTES_KEPT and changed < before:
+        if size > TRANSCRIPTS_TOTAL_BYTES_MAX and changed < before:
             get_entries_path(path).unlink(missing_ok=True)
             path.unlink(missing_ok=True)
 

@@ -11,9 +11,10 @@ from swoosh.state import AttemptRole, BoardTask, TaskState
 
 
 def is_attempt_running(task: BoardTask, number: int, reviewer: str | None) -> bool:
-    """Return whether an attempt is running.
+    """Return whether attempt ``number`` at the task is running.
 
-    For a review, return whether it may be running, since the board learns of a review only at its end.
+    If ``reviewer`` is given, return whether that agent's review of the attempt may be running. This is uncertain, since
+    the board learns of a review only when the review ends.
     """
     if reviewer is None:
         return (task.state, task.claims) == (TaskState.CLAIMED, number)

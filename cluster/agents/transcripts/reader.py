@@ -1,6 +1,9 @@
-"""Reads a part of a transcript, in a time that does not depend on its size. Positions are byte offsets.
+"""Reads a transcript one part at a time, in a time that does not depend on the transcript's size.
 
-Runs of earlier versions have left only their raw output. That is scrubbed here, and read as entries of printed lines.
+Positions are byte offsets.
+
+Agent runs under earlier versions of SWOOSH have left only raw output. This module removes secrets from such output, and
+returns it as entries of printed lines.
 """
 
 from __future__ import annotations
@@ -24,7 +27,10 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 PART_ENTRIES, PART_CHARS = 100, 50_000
 """A part ends after so many entries, or so much text that is not folded."""
 READ_WINDOW_BYTES = 1 << 20
-"""This much of a file is read for one part of a transcript. Every entry is smaller."""
+"""Is the number of bytes that are read from the file to produce one part of a transcript.
+
+Every single entry is smaller.
+"""
 RAW_OUTPUT_PART_BYTES = 48 << 10
 _UNFOLDED_ENTRY_KINDS = (
     TranscriptEntryKind.MESSAGE,
@@ -36,7 +42,7 @@ _LAST_WORD, _FIRST_WORD = re.compile(rb'(?<=[\s"])[^\s"]*+\Z'), re.compile(rb'\A
 _decode_entry = msgspec.json.Decoder(TranscriptEntry).decode
 
 
-class PositionedEntry(NamedTuple):
+class PositionedTranscriptEntry(NamedTuple):
     """Holds a transcript entry, and the byte offsets at which it begins and ends in its file."""
 
     start: int
@@ -58,21 +64,30 @@ class TranscriptReader:
     version: str
     raw_in: Path | None
 
-    def read_part_before(self, position: int) -> list[PositionedEntry]:
-        """Read the part that ends at a position. The part begins with the first piece of a message."""
+    def read_part_before(self, position: int) -> list[PositionedTranscriptEntry]:
+        """Read the part of the transcript that ends at the byte offset ``position``.
+
+        The part never begins in the middle of a message that was written in pieces.
+        """
         if self.raw_in:
             return self._read_raw_before(position, self.raw_in)
-        return _take_one_part(self._read_entries_backwards(position), until_first_piece=True)[::-1]
+        return _take_entries_for_one_part(self._read_entries_backwards(position), until_first_piece=True)[::-1]
 
-    def read_part_after(self, position: int) -> list[PositionedEntry]:
-        """Read the part that begins at a position. Leave an entry that is still being written for the next read."""
+    def read_part_after(self, position: int) -> list[PositionedTranscriptEntry]:
+        """Read the part of the transcript that begins at the byte offset ``position``.
+
+        Leave an entry that is still being written for the next read.
+        """
         if self.raw_in:
             return self._read_raw_after(position, self.raw_in)
-        return _take_one_part(self._read_entries_forwards(position), until_first_piece=False)
+        return _take_entries_for_one_part(self._read_entries_forwards(position), until_first_piece=False)
 
-    def prepend_earlier_pieces(self, lines: list[PositionedEntry]) -> list[PositionedEntry]:
-        """Return these entries, preceded by the earlier pieces of the message that they continue."""
-        earlier: list[PositionedEntry] = []
+    def prepend_earlier_pieces(self, lines: list[PositionedTranscriptEntry]) -> list[PositionedTranscriptEntry]:
+        """Return the entries ``lines``.
+
+        If the first entry continues a message, put the earlier pieces of that message in front.
+        """
+        earlier: list[PositionedTranscriptEntry] = []
         if lines and lines[0].entry.continues:
             for line in self._read_entries_backwards(lines[0].start):
                 earlier.append(line)
@@ -83,39 +98,42 @@ class TranscriptReader:
     def _read_bytes(self, start: int, end: int) -> bytes:
         return os.pread(self.file.fileno(), max(min(end, self.size) - start, 0), start)
 
-    def _read_entries_forwards(self, start: int) -> Iterator[PositionedEntry]:
+    def _read_entries_forwards(self, start: int) -> Iterator[PositionedTranscriptEntry]:
         for line in self._read_bytes(start, start + READ_WINDOW_BYTES).split(b"\n")[:-1]:
-            yield PositionedEntry(start, start := start + len(line) + 1, _parse_entry(line))
+            yield PositionedTranscriptEntry(start, start := start + len(line) + 1, _parse_entry(line))
 
-    def _read_entries_backwards(self, end: int) -> Iterator[PositionedEntry]:
+    def _read_entries_backwards(self, end: int) -> Iterator[PositionedTranscriptEntry]:
         start = max(end - READ_WINDOW_BYTES, 0)
         data = self._read_bytes(start, end)
         *lines, unfinished = data.split(b"\n")
         end = start + len(data) - len(unfinished)
         for line in reversed(lines[1:] if start else lines):
-            yield PositionedEntry(end - len(line) - 1, end, _parse_entry(line))
+            yield PositionedTranscriptEntry(end - len(line) - 1, end, _parse_entry(line))
             end -= len(line) + 1
 
-    def _read_raw_before(self, end: int, logs: Path) -> list[PositionedEntry]:
-        """Read the raw output that ends at ``end``.
+    def _read_raw_before(self, end: int, logs: Path) -> list[PositionedTranscriptEntry]:
+        """Read the raw output that ends at the byte offset ``end``.
 
-        Return whole lines, or else whole words, since half a secret would not be recognized.
+        Begin at a line boundary, or else at a word boundary, since the scrubber would not recognize a secret that is
+        cut in two.
         """
         data = self._read_bytes(max(end - RAW_OUTPUT_PART_BYTES, 0), end)
         if end > RAW_OUTPUT_PART_BYTES:
             data = data.partition(b"\n")[2] or _FIRST_WORD.sub(b"", data)
-        return _wrap_raw_output(end - len(data), data, logs)
+        return _convert_raw_output_to_entries(end - len(data), data, logs)
 
-    def _read_raw_after(self, start: int, logs: Path) -> list[PositionedEntry]:
+    def _read_raw_after(self, start: int, logs: Path) -> list[PositionedTranscriptEntry]:
         data = self._read_bytes(start, start + RAW_OUTPUT_PART_BYTES)
         if start + RAW_OUTPUT_PART_BYTES < self.size:
             data = data[: data.rfind(b"\n") + 1] or _LAST_WORD.sub(b"", data)
-        return _wrap_raw_output(start, data, logs)
+        return _convert_raw_output_to_entries(start, data, logs)
 
 
 @contextmanager
 def open_transcript(output: Path) -> Iterator[TranscriptReader | None]:
-    """Open the transcript that belongs to this raw output. Yield None if there is none.
+    """Open the transcript whose raw output is the file ``output``, and yield its reader.
+
+    Yield None if the transcript does not exist.
 
     Raises:
         OSError: The transcript cannot be read.
@@ -135,13 +153,13 @@ def open_transcript(output: Path) -> Iterator[TranscriptReader | None]:
     yield None
 
 
-def join_message_pieces(lines: Iterable[PositionedEntry]) -> list[PositionedEntry]:
+def join_message_pieces(lines: Iterable[PositionedTranscriptEntry]) -> list[PositionedTranscriptEntry]:
     """Return the entries with the pieces of each message joined into one entry."""
-    whole: list[PositionedEntry] = []
+    whole: list[PositionedTranscriptEntry] = []
     for line in lines:
         if whole and line.entry.continues and whole[-1].entry.kind is line.entry.kind:
             start, _, first = whole[-1]
-            whole[-1] = PositionedEntry(
+            whole[-1] = PositionedTranscriptEntry(
                 start, line.end, msgspec.structs.replace(first, text=first.text + line.entry.text)
             )
         else:
@@ -149,8 +167,10 @@ def join_message_pieces(lines: Iterable[PositionedEntry]) -> list[PositionedEntr
     return whole
 
 
-def _take_one_part(lines: Iterable[PositionedEntry], *, until_first_piece: bool) -> list[PositionedEntry]:
-    part, entries, chars = list[PositionedEntry](), 0, 0
+def _take_entries_for_one_part(
+    lines: Iterable[PositionedTranscriptEntry], *, until_first_piece: bool
+) -> list[PositionedTranscriptEntry]:
+    part, entries, chars = list[PositionedTranscriptEntry](), 0, 0
     for line in lines:
         part.append(line)
         entries += not line.entry.continues
@@ -168,10 +188,10 @@ def _parse_entry(line: bytes) -> TranscriptEntry:
     )
 
 
-def _wrap_raw_output(start: int, data: bytes, logs: Path) -> list[PositionedEntry]:
+def _convert_raw_output_to_entries(start: int, data: bytes, logs: Path) -> list[PositionedTranscriptEntry]:
     text = build_transcript_scrubber(logs).scrub(data.decode(errors="replace"))
     return (
-        [PositionedEntry(start, start + len(data), TranscriptEntry(TranscriptEntryKind.OUTPUT, text=text))]
+        [PositionedTranscriptEntry(start, start + len(data), TranscriptEntry(TranscriptEntryKind.OUTPUT, text=text))]
         if data
         else []
     )

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.credentials import CREDENTIALS
+from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.home import Membership
 from cluster.agents.policy.scrubbing import SECRET_NAME_PATTERN, SecretScrubber
 
@@ -21,12 +21,12 @@ _URL_PASSWORD_PATTERN = re.compile(r"://[^/\s:@]*+:([^/\s@]++)@")
 
 
 def build_transcript_scrubber(logs: Path) -> SecretScrubber:
-    """Build a scrubber for the repository with this folder of transcripts.
+    """Build the scrubber that removes secrets from the transcripts in a repository's folder ``logs``.
 
-    It knows the repository's tokens, those of its forge, and the secrets in this process's environment, which its
+    The scrubber knows the repository's tokens, the forge's tokens, and the secrets in this process's environment, which
     agents inherit.
     """
-    return SecretScrubber([*_find_environment_secrets(), *CREDENTIALS.tokens, *_read_token_files(logs.parent)])
+    return SecretScrubber([*_find_environment_secrets(), *FORGE_CREDENTIALS.tokens, *_read_token_files(logs.parent)])
 
 
 def _find_environment_secrets() -> Iterator[str]:
@@ -38,9 +38,9 @@ def _find_environment_secrets() -> Iterator[str]:
 
 
 def _read_token_files(folder: Path) -> Iterator[str]:
-    """Yield the tokens in ``.git/swoosh``, and that of the cluster.
+    """Yield the contents of the token files in ``folder``, which is ``.git/swoosh``, and of the cluster's token file.
 
-    Keys need not be listed, because they are recognized by their form.
+    Private keys are not yielded, because the scrubber recognizes them by their format.
     """
     paths = [*folder.glob("*token*")]
     with suppress(OSError, ValueError):

@@ -30,7 +30,10 @@ class TranscriptFormatter:
         self.is_line_open = False
 
     def format_entry(self, entry: TranscriptEntry) -> str:
-        """Return the text to print for the next entry. After a piece of a message, the line stays open."""
+        """Return the text to print for the next transcript entry.
+
+        No line break is added after a piece of a message, so that the next piece can continue the line.
+        """
         if entry.kind is TranscriptEntryKind.THINKING and not self._full:
             return ""
         text, last = self._format_entry_body(entry), self._last

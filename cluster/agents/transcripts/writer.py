@@ -1,7 +1,8 @@
-"""Turns the events of a run into the entries of its transcript, and into the line that says what the agent is doing.
+"""Turns the events of an agent's run into transcript entries, and into the activity line, which says what the agent is
+doing.
 
-Nothing leaves here unscrubbed. A message that comes in fragments is written word by word, so that a secret is whole
-when it is looked for.
+Secrets are removed from all text that this module outputs. A message that comes in fragments is written only in whole
+words, so that the scrubber never sees half a secret.
 """
 
 from __future__ import annotations
@@ -21,9 +22,12 @@ from cluster.agents.transcripts.files import get_entries_path
 from cluster.runtime.clock import Clock, TimerHandle
 
 ENTRY_TEXT_CHARS_MAX = 40_000
-"""An entry keeps only the beginning and the end of a longer text."""
+"""Is the maximum length of a transcript entry's text. Of a longer text, only the beginning and the end are kept."""
 CONTINUED_MESSAGE_BYTES_MAX = 32 << 10
-"""When the pieces of a message have reached this size, the next piece begins a new entry."""
+"""Limits a chain of transcript entries that continue one message.
+
+Once the chain has this many bytes, the next piece of the message begins a new chain.
+"""
 FILE_BYTES_MAX, END_BYTES = 64 << 20, 8 << 20
 """Of a longer transcript, the file keeps the first entry and the last ``END_BYTES``."""
 GATHER_SECONDS, GATHER_CHARS = 0.05, 16_000
@@ -38,12 +42,11 @@ _TRUNCATION_NOTE = "SWOOSH has left out the middle of this transcript, because i
 
 
 class TranscriptWriter:
-    """Writes a transcript's entries beside the raw output ``output``.
+    """Writes the entries of a transcript to a file beside the raw output file ``output``.
 
-    With ``append``, it continues those of an earlier run.
-
-    ``show`` receives each line about the agent's activity. A tool's file in ``workspace`` is named by its relative
-    path. If the disk is full, entries are lost and nothing is raised: writing the raw output fails too, and that ends
+    With ``append``, the entries are added to the entries of an earlier run. The callback ``show`` receives each line
+    about the agent's activity. If a tool call names a file in ``workspace``, the entry has the file's relative path. If
+    the disk is full, entries are lost and nothing is raised: writing the raw output fails too, and that failure ends
     the run.
     """
 
@@ -75,7 +78,10 @@ class TranscriptWriter:
             self._path.unlink(missing_ok=True)
 
     def write(self, event: events.AgentEvent) -> None:
-        """Add the next event. Skip a repetition of the last message or call, which some agents send."""
+        """Add the agent's next event to the transcript.
+
+        Skip an event that repeats the previous message or tool call, since some agents send those twice.
+        """
         if isinstance(
             event, events.UsageEvent | events.ProgressEvent | events.CommandDenied
         ) or self._is_repeated_event(event):
@@ -194,9 +200,9 @@ class TranscriptWriter:
                 return None
 
     def _scrub_and_truncate(self, text: str, chars: int = ENTRY_TEXT_CHARS_MAX, before: str = "") -> str:
-        """Scrub a text and shorten it to about ``chars`` characters at most.
+        """Remove secrets from ``text``, and shorten it to about ``chars`` characters by leaving out its middle.
 
-        Scrubbing extends beyond each cut, because a cut may divide a secret.
+        The search for secrets extends beyond each cut, because a cut may divide a secret.
         """
         if len(text) <= chars + 2 * _CUT_CHARS:
             text = self._scrubber.scrub_continuation(before, text)
@@ -222,9 +228,10 @@ class TranscriptWriter:
         self._show_lines(words)
 
     def _update_activity(self, text: str) -> None:
-        """Set the activity line from the text.
+        """Set the activity line, which says what the agent is doing, from ``text``.
 
-        Sanitize it once more for the log, since joining lines and cutting can give a text the form of a secret.
+        Sanitize the line again before it enters the log, since joining lines and truncating can make harmless text look
+        like a secret.
         """
         line = to_one_line(text[: 4 * ACTIVITY_LINE_CHARS_MAX])[:ACTIVITY_LINE_CHARS_MAX]
         self.activity = sanitize_text(line)[:ACTIVITY_LINE_CHARS_MAX] or self.activity
@@ -235,7 +242,7 @@ class TranscriptWriter:
                 self._show(line[:_SUBJECT_CHARS].rstrip())
 
     def _append_entry(self, entry: TranscriptEntry) -> int:
-        """Write one entry, and return its size."""
+        """Append ``entry`` to the transcript's file, and return the size of the encoded entry in bytes."""
         line = msgspec.json.encode(entry) + b"\n"
         with suppress(OSError):
             self._path.parent.mkdir(parents=True, exist_ok=True)
@@ -247,9 +254,9 @@ class TranscriptWriter:
         return len(line)
 
     def _truncate_file(self) -> None:
-        """Remove the middle of the transcript.
+        """Remove the middle of the transcript's file.
 
-        Replace the file, so that readers notice that their positions in it are out of date.
+        Replace the file with a new file, so that readers notice that their byte offsets are out of date.
         """
         with self._path.open("rb") as file:
             first = file.readline()

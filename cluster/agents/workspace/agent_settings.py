@@ -1,8 +1,8 @@
 """Gives an agent's workspace the settings and instructions for coding agents that the user's checkout has.
 
-Instructions that are committed come with the workspace's commit, like any other file. Those that are not are copied.
-Files that grant permissions are always the user's version, so that no submission widens the permissions of its reviewer
-or of later attempts. Like the changes of a setup command, that is undone when the work is saved.
+Committed instructions come with the workspace's commit, like any other file. Uncommitted instructions are copied. Files
+that grant permissions are always replaced by the user's version, so that no submission widens the permissions of its
+reviewer or of later attempts. That replacement is undone when the work is saved, as the changes of a setup command are.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path, PurePath
 
 from cluster.agents.workspace.folders import copy_into_workspace
-from cluster.agents.workspace.includes import exclude_files
+from cluster.agents.workspace.includes import exclude_files_from_git
 from cluster.agents.workspace.source import SourceRepository
 
 _PERMISSION_FILES = (
@@ -30,29 +30,33 @@ _INSTRUCTION_FILE_NAMES = (
     "GEMINI.md",
     ".geminiignore",
 )
-"""Files with these names may be in any folder."""
+"""Lists the names of the files with instructions for coding agents. Such files may be in any folder."""
 _SKIPPED_FOLDER_NAMES = {"worktrees", "node_modules", "sessions", "__pycache__", ".venv", ".git"}
-"""Agents and their plugins keep these folders beside the settings. They can be very large."""
+"""Lists the folders that are not copied with the agent settings.
+
+Agents and their plugins keep these folders beside the settings, and they can be very large.
+"""
 
 
 async def apply_agent_settings(folder: Path, source: SourceRepository) -> tuple[str, ...]:
     """Copy the user's agent settings into the workspace ``folder``.
 
-    Return the files that now differ from its commit or earlier work.
+    Return the paths of the permission files that were added, replaced or deleted to match the user's checkout, and so
+    differ from the workspace's commit or resumed work.
     """
     if not source.has_checkout:
         return ()
     copied = [
         name for name in await _list_untracked_agent_files(source) if copy_into_workspace(folder, name, source.top)
     ]
-    exclude_files(folder, copied)
+    exclude_files_from_git(folder, copied)
     ours, users = _read_permission_files(folder), _read_permission_files(source.top)
     replaced = sorted(name for name in {*ours, *users} if ours.get(name) != users.get(name))
     for name in replaced:
-        _clear_path(folder, name)
+        _delete_path_or_obstacle(folder, name)
     for name in users:
         if not os.path.exists(folder / name):  # also one that was reached through a link which is gone now
-            _clear_path(folder, name)
+            _delete_path_or_obstacle(folder, name)
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source.top / name, folder / name)
     return tuple(replaced)
@@ -83,13 +87,15 @@ def _walk_files(top: Path, name: str) -> Iterator[str]:
 
 
 def _read_permission_files(top: Path) -> dict[str, bytes]:
-    """Return the content of each file that can grant permissions."""
+    """Return the content of each agent settings file below ``top`` that can grant permissions, by relative path."""
     files = (file for name in _PERMISSION_FILES for file in (name, *_walk_files(top, name)))
     return {file: (top / file).read_bytes() for file in files if os.path.isfile(top / file)}
 
 
-def _clear_path(folder: Path, name: str) -> None:
-    """Delete a file of the workspace, or whatever is in its way. Never follow a link, which could lead anywhere."""
+def _delete_path_or_obstacle(folder: Path, name: str) -> None:
+    """Delete the path ``name`` in the workspace ``folder``, or the file or link that is in the place of one of its
+    parent folders. Never follow a link, which could lead anywhere.
+    """
     path = folder
     for part in PurePath(name).parts:
         path /= part

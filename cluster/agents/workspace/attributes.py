@@ -1,8 +1,8 @@
 """Handles files that only look changed, because they were committed before ``.gitattributes`` had a rule for them.
 
 Git would store such a file differently today: with other line endings, or as a Git LFS pointer. In the user's checkout
-it still counts as unchanged, since its timestamp matches the index and git does not read it. In a fresh checkout git
-does read it, and then refuses merges, and commits it with any other work.
+the file still counts as unchanged, since its timestamp matches the index and git does not read it. In a fresh checkout
+git does read the file, and then refuses merges, and commits the file together with any other work.
 """
 
 from __future__ import annotations
@@ -21,11 +21,12 @@ _DISABLE_CONVERSIONS_RULE = b"\n* -text -crlf -ident !eol !filter !working-tree-
 _BACKDATE_SECONDS = 60
 
 
-async def hide_false_changes(git: Git) -> None:
-    """Make files that only look modified after a checkout count as unchanged, as they do in the user's checkout.
+async def hide_false_modifications(git: Git) -> None:
+    """Make git treat files as unchanged that look modified after a checkout only because ``.gitattributes`` converts
+    them. The user's checkout treats them as unchanged too.
 
-    Each gets the bytes of its blob and an older timestamp, which the index records while all conversions are switched
-    off. An edit to the file is noticed and converted as usual.
+    Each such file gets the bytes of its blob and an older timestamp, which the index records while all conversions are
+    switched off. A later edit to the file is noticed and converted as usual.
     """
     if not await _has_conversion_attributes(git):
         return
@@ -48,9 +49,11 @@ async def hide_false_changes(git: Git) -> None:
 
 
 async def find_falsely_modified_files(git: Git, temporary: Path) -> list[str]:
-    """Return the files that git considers modified, although they match the index's blob or its checked-out form.
+    """Return the files that git considers modified, although their content equals their blob in the index or the
+    checked-out form of that blob.
 
-    This finds those that were touched after the checkout. ``temporary`` is a folder that this may write to.
+    This finds files whose timestamp has changed since the checkout. ``temporary`` is a folder that the function may
+    write to.
     """
     if not await _has_conversion_attributes(git):
         return []
@@ -67,9 +70,9 @@ async def find_falsely_modified_files(git: Git, temporary: Path) -> list[str]:
 
 
 async def _has_conversion_attributes(git: Git) -> bool:
-    """Return whether any git attribute converts files.
+    """Return whether the repository has a git attribute that converts file contents, such as ``eol`` or ``filter``.
 
-    Most repositories have none, which saves reading all their files.
+    Most repositories have no such attribute, so callers can skip reading all their files.
     """
     names = [".git/info/attributes", *await git.read_entries("ls-files", "-z", "--", "*.gitattributes")]
     paths = (git.folder / name for name in names)
@@ -77,7 +80,9 @@ async def _has_conversion_attributes(git: Git) -> bool:
 
 
 async def _list_modified_blobs(git: Git) -> dict[str, str]:
-    """Map each regular file that may differ from the index in content only to its blob in the index."""
+    """Return the blob id in the index of each regular file whose content may differ from the index while its mode
+    is unchanged, by path.
+    """
     fields = await git.read_entries("diff-files", "-z", "--raw", "-0", "--no-abbrev", "--ignore-submodules")
     rows = ((name, *about.removeprefix(":").split()) for about, name in zip(fields[::2], fields[1::2], strict=True))
     return {name: blob for name, old, new, blob, _, status in rows if status == "M" and old == new and old[:3] == "100"}

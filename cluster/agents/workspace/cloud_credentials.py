@@ -68,15 +68,17 @@ _CONTAINER_RUNTIME_PATHS = ("docker.sock", "docker", "podman", "containerd", "se
 
 
 def list_hidden_variables(kept: Collection[CloudProvider]) -> list[str]:
-    """Return the environment variables to remove.
+    """Return the names of the environment variables with credentials that are hidden from an agent.
 
-    Keep those of the ``kept`` clouds, which the agent needs for its own login.
+    Leave out the variables of the clouds in ``kept``, which the agent needs for its own login.
     """
     return [name for each in _select_hidden_credentials(kept) for name in (*each.pointers, *each.secrets)]
 
 
 def list_hidden_paths(kept: Collection[CloudProvider]) -> Iterator[Path]:
-    """Yield the files, folders and sockets to hide, whether they exist or not."""
+    """Yield the credential files, folders and container sockets that are hidden from an agent, whether they exist
+    or not. Leave out the paths of the clouds in ``kept``.
+    """
     for folder in ("/run", "/var/run", os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}"):
         yield from (Path(folder, name) for name in _CONTAINER_RUNTIME_PATHS)
     for each in _select_hidden_credentials(kept):

@@ -33,14 +33,18 @@ from swoosh.hashing import is_commit
 from swoosh.state import TaskRules
 
 _CHECKS_FOLDER_NAME = "_checks"
-"""Check workspaces are in this folder. No agent can have its name."""
+"""Names the folder that holds the workspaces of checks.
+
+The name is not a valid agent name, so it cannot collide with an agent's folder.
+"""
 _WORKSPACE_NAME_PATTERN = re.compile(r"[a-z]+\.\d+(?:\.scratch)?")
 
 
 class WorkspaceFactory:
     """Creates and finds the workspaces of the repository ``home``.
 
-    With ``root``, new ones are created in ``root/NAME`` instead.
+    If ``root`` is given, an agent's new workspaces are created in ``root/NAME`` instead of the default location, where
+    NAME is the agent's name.
     """
 
     def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode, *, root: Path | None = None) -> None:
@@ -57,7 +61,7 @@ class WorkspaceFactory:
         """
         return self._root.resolve() if self._root else choose_workspace_root(self.home)
 
-    async def open_attempt(
+    async def create_attempt_workspace(
         self, agent: AgentIdentity, task: str, number: int, base: str, earlier: EarlierWork | None, rules: TaskRules
     ) -> GitWorkspace:
         """Create a workspace in which an agent works on a task."""
@@ -67,39 +71,46 @@ class WorkspaceFactory:
         return workspace
 
     async def open_review(self, agent: AgentIdentity, task: str, commit: str, rules: TaskRules) -> GitWorkspace:
-        """Create a workspace in which an agent reviews a commit. It is never saved."""
+        """Create a workspace in which an agent reviews ``commit``. Changes in that workspace are never saved."""
         async with self._allocate_workspace(agent, f"review-{task}", 1, commit) as workspace:
             await workspace.create()
             await workspace.prepare(rules)
         return workspace
 
-    async def open_clean(self, purpose: str, commit: str, rules: TaskRules, *, setup: bool = True) -> GitWorkspace:
-        """Create a workspace without a key, for a check or the gate. It is never saved.
+    async def create_clean_workspace(
+        self, purpose: str, commit: str, rules: TaskRules, *, setup: bool = True
+    ) -> GitWorkspace:
+        """Create a workspace that has no agent and no agent's key, for a check or the submission gate.
+
+        Changes in that workspace are never saved.
 
         Raises:
-            SetupFailed: the setup command failed.
+            SetupFailed: The setup command failed.
         """
-        await self.remove_abandoned()
+        await self.remove_abandoned_workspaces()
         async with self._allocate_workspace(None, purpose, 1, commit) as workspace:
             await workspace.create()
             if setup:
                 await workspace.run_setup(rules)
         return workspace
 
-    async def open_existing(self, record: WorkspaceRecord) -> GitWorkspace:
-        """Return the workspace that a record describes. It may belong to another process."""
+    async def open_existing_workspace(self, record: WorkspaceRecord) -> GitWorkspace:
+        """Return the existing workspace that ``record`` describes. The workspace may belong to another process."""
         made = self._made.get(record.folder)
         if made and made.record == record:
             return made
         return GitWorkspace(self.home, self.clock, await self._read_source_repository(), record)
 
-    async def remove_abandoned(self) -> list[str]:
-        """Delete the workspaces that have no agent and whose process has ended. Return why any could not be deleted."""
+    async def remove_abandoned_workspaces(self) -> list[str]:
+        """Delete the workspaces that have no agent and whose process has ended.
+
+        Return an error message for each workspace that could not be deleted.
+        """
         left = []
         for record in self.records:
             if record.agent is None and (lock := try_lock(self.records.lock_file_path(record.folder))) is not None:
                 try:
-                    await (await self.open_existing(record)).remove()
+                    await (await self.open_existing_workspace(record)).remove()
                 except RepositoryError as error:
                     left.append(str(error))
                 finally:
@@ -107,9 +118,10 @@ class WorkspaceFactory:
         return left
 
     async def remove_stray_files(self) -> None:
-        """Delete what checks without a sandbox have written beside their workspaces, such as ``../node_modules``.
+        """Delete the files that checks without a sandbox have written beside their workspaces, such as
+        ``../node_modules``.
 
-        Many tools look for settings and packages in the folders above, so the next check would find it.
+        Many tools look for settings and packages in parent folders, so these files would affect the next check.
         """
         if strays := [
             each
@@ -122,9 +134,11 @@ class WorkspaceFactory:
     async def _allocate_workspace(
         self, agent: AgentIdentity | None, name: str, first: int, commit: str
     ) -> AsyncIterator[GitWorkspace]:
-        """Allocate a workspace, and yield it for the block to create.
+        """Choose a folder for a new workspace, and yield the workspace object.
 
-        If the block fails or is cancelled, remove it completely.
+        The ``async with`` block must create the workspace on disk.
+
+        If the block fails or is cancelled, remove the workspace completely.
         """
         source = await self._read_source_repository()
         if agent is None:  # what is checked must be what every clone gets
@@ -148,9 +162,11 @@ class WorkspaceFactory:
             raise
 
     def _find_free_folder(self, agent: AgentIdentity | None, name: str, first: int) -> tuple[Path, int | None]:
-        """Return the first unused folder ``NAME.N``, and its lock if no agent's name reserves it.
+        """Return the first unused workspace folder ``NAME.N``, counting from ``first``, and the descriptor of a lock on
+        that folder.
 
-        Unsaved work may occupy some folders.
+        The descriptor is None for an agent's workspace, which the agent's name already reserves. Some numbers may be
+        taken by workspaces with unsaved work.
         """
         if self._root:
             self.root.mkdir(parents=True, exist_ok=True)

@@ -13,9 +13,10 @@ from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
 
 
 def copy_into_workspace(folder: Path, name: str, checkout: Path) -> bool:
-    """Copy the file or link ``checkout/name`` to ``folder/name``, by reflink if possible.
+    """Copy the file or link ``checkout/name`` to ``folder/name``, by reflink if possible, and return whether it was
+    copied.
 
-    Returns False if something is there already, or if a link in the workspace would lead the copy elsewhere.
+    Copy nothing if the destination exists already, or if a link in the workspace would lead the copy elsewhere.
     """
     origin, target = checkout / name, folder / name
     if os.path.lexists(target) or target.resolve() != target or not (origin.is_symlink() or origin.is_file()):
@@ -33,9 +34,10 @@ def copy_into_workspace(folder: Path, name: str, checkout: Path) -> bool:
 
 
 def _choose_link_target(link: Path, folder: Path, checkout: Path) -> Path:
-    """Return where the copy of a link should point.
+    """Return the path to which the workspace's copy of the symbolic ``link`` should point.
 
-    A link to the project's own files, as `npm link` makes, points to the workspace's.
+    If the link points to a file of the user's checkout, as after `npm link`, the copy points to the same file in the
+    workspace.
     """
     place, real = Path(os.path.normpath(link.parent / link.readlink())), Path(os.path.realpath(link))
     if place.is_relative_to(checkout) and not link.readlink().is_absolute():
@@ -58,8 +60,11 @@ async def copy_tree(origin: str, target: Path) -> None:
         raise OSError(f"{origin} cannot be copied to {target}")
 
 
-def make_accessible(folder: Path, *, files: bool = False) -> None:
-    """Give the owner full access to all folders below this one, and with ``files`` read access to all files."""
+def grant_owner_access(folder: Path, *, files: bool = False) -> None:
+    """Give the owning user full access to ``folder`` and all folders below it.
+
+    With ``files``, also give that user read access to all files in them.
+    """
     if folder.is_symlink():
         return
     _add_permission_bits(folder, stat.S_IRWXU)
@@ -85,7 +90,7 @@ async def delete_folders(*folders: Path) -> None:
     if await _run_rm_command(folders):
         return
     for folder in folders:
-        make_accessible(folder)
+        grant_owner_access(folder)
     await _run_rm_command(folders)
 
 

@@ -1,17 +1,17 @@
-"""Implements the submission gate, which turns saved work into the commit that an attempt submits, or says why it
-cannot.
+"""Implements the submission gate, which turns saved work into the commit that an attempt submits, or says why the work
+is refused.
 
 - If the final files break a rule or a hook, the work is refused with the reasons.
-- If only the agent's commits do, the result is one commit with the final files, on the base.
-- Otherwise the result is the agent's commits, and one more for what it left uncommitted.
+- If only the agent's commits break one, the result is a single commit with the final files, on the base commit.
+- Otherwise the result is the agent's commits, and one more commit for any uncommitted changes.
 
-So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target's history. Nor does a
-message that a forge would act on, if the work goes into a pull request. The rules are in
+So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target branch's history. If
+the work goes into a pull request, commit messages that a forge would act on are kept out too. The rules are in
 ``policy/submissions/gate_rules.py``. A merge commit with edits of its own counts as breaking a rule, since a rebase
 would lose those edits. Nothing here reads the agent's workspace.
 
 If the agent went back to an older commit and worked there, as after `git switch main`, that commit takes the place of
-the base. On the base itself, the same files would undo all that was merged in between.
+the base commit. On the original base commit, the same files would undo everything that was merged in between.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from dataclasses import dataclass, replace
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.change_id import compute_change_id
-from cluster.agents.git.command import Git, GitError, author_variables, git
-from cluster.agents.git.plain_merge import create_plain_merge, has_own_edits
+from cluster.agents.git.command import Git, GitError, build_author_variables, git
+from cluster.agents.git.plain_merge import create_plain_merge, is_merge_with_own_edits
 from cluster.agents.interfaces import AgentIdentity, GateRefusal, RepositoryError, SavedWork, Submission
 from cluster.agents.policy.commits.user_messages import build_conventional_subjects
 from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE, sanitize_for_forge
@@ -38,8 +38,11 @@ from cluster.agents.workspace.transfer import format_saved_ref
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 
-KEPT_COMMITS_MAX = 100
-"""A longer history is squashed into one commit, since each commit costs an inspection and a run of the hooks."""
+UNSQUASHED_COMMITS_MAX = 100
+"""Is the largest number of an agent's commits that a submission keeps.
+
+A longer history is squashed into one commit, since each commit costs an inspection and a run of the hooks.
+"""
 
 
 async def run_submission_gate(
@@ -51,11 +54,13 @@ async def run_submission_gate(
     rules: TaskRules,
     body: str = "",
 ) -> Submission | GateRefusal:
-    """Inspect saved work, and build the submission. Any commit that this creates has ``title`` and ``body``.
+    """Inspect an agent's saved work, and return the submission or the reasons for refusing the work.
+
+    ``title`` and ``body`` form the message of any commit that the gate creates.
 
     Raises:
-        SetupFailed: the setup command fails on the base commit, so the hooks cannot run.
-        RepositoryError: git or the disk failed.
+        SetupFailed: The setup command fails on the base commit, so the hooks cannot run.
+        RepositoryError: Git or the disk failed.
     """
     if saved.problems:
         return GateRefusal(gate_rules.limit_board_notes(saved.problems))
@@ -137,7 +142,7 @@ class _SubmissionGate:
                 "-p",
                 saved.head if keeps_history else await self._choose_squash_parent(own),
             )
-            return await self._run_git(*words, send=messages[0], **author_variables(self.author))
+            return await self._run_git(*words, send=messages[0], **build_author_variables(self.author))
         async with self._open_clean_workspace() as workspace:
             hooks = CommitHookRunner(workspace, self.workspaces.clock, self.installed, self.author, self.rules)
             commit = None
@@ -153,7 +158,10 @@ class _SubmissionGate:
             return commit
 
     async def _find_change_base(self, commit: str) -> str:
-        """Return the commit where the submission's own change begins. The agent may have moved on to newer commits."""
+        """Return the commit from which the submission ``commit`` has its own changes.
+
+        That may be newer than the attempt's base commit, if the agent has moved on to newer commits of a branch.
+        """
         if self.saved.head == self.saved.base:
             return self.saved.base
         patterns = [
@@ -168,18 +176,19 @@ class _SubmissionGate:
         return found[0] if len(found) == 1 and found != [commit] else self.saved.base
 
     async def _list_former_user_tips(self) -> list[str]:
-        """Return the former tips of the user's branch.
+        """Return the commits that were tips of the user's branch in the past.
 
-        A commit that the user has since dropped is still not the agent's.
+        They are needed so that a commit which the user has since dropped is not mistaken for the agent's work.
         """
         branches = Branches(self.workspaces.home.git_folder)
-        return await branches.former_tips(f"refs/heads/{self.rules.base}") if self.rules.base else []
+        return await branches.list_former_tips(f"refs/heads/{self.rules.base}") if self.rules.base else []
 
     async def _choose_squash_parent(self, own: Sequence[AgentCommit]) -> str:
-        """Return the parent for the single commit that replaces the agent's, so that commits which it merged do not
-        become its own change.
+        """Return the parent for the single commit into which the agent's commits ``own`` are squashed.
+
+        The parent includes the commits that the agent has merged in, so that their changes do not count as the agent's.
         """
-        if len(own) > KEPT_COMMITS_MAX or not own or await self._has_snapshot_commit():
+        if len(own) > UNSQUASHED_COMMITS_MAX or not own or await self._has_snapshot_commit():
             return self.saved.base
         names = {each.id for each in own}
         others = [parent for each in own for parent in each.parents if parent not in names]
@@ -193,11 +202,11 @@ class _SubmissionGate:
         )
 
     async def _list_agent_commits(self, is_committed: bool) -> list[AgentCommit]:
-        """Return the agent's commits since the base, oldest first, without those that it has merged from the user's
-        branches.
+        """Return the agent's commits since the base commit, oldest first, without commits that the agent has merged
+        from the user's branches.
 
         An agent that works in the user's repository creates branches there. So a branch that contains the submitted
-        commit itself does not count as the user's, unless it is the one on which agents begin.
+        commit does not count as the user's, unless it is the base branch.
         """
         if self.saved.head == self.saved.base:
             return []
@@ -211,7 +220,14 @@ class _SubmissionGate:
             each for each in await self._list_former_user_tips() if not (is_committed and each == self.saved.head)
         ]
         revisions = "".join(f"^{commit}\n" for commit in (self.saved.base, *theirs)) + f"{self.saved.head}\n"
-        words = ("log", "-z", "--topo-order", f"--max-count={KEPT_COMMITS_MAX + 1}", "--encoding=UTF-8", "--stdin")
+        words = (
+            "log",
+            "-z",
+            "--topo-order",
+            f"--max-count={UNSQUASHED_COMMITS_MAX + 1}",
+            "--encoding=UTF-8",
+            "--stdin",
+        )
         listed = await self._run_git(*words, "--format=%H %T %P%n%B", send=revisions)
         commits = []
         for record in filter(None, listed.split("\0")):
@@ -221,11 +237,13 @@ class _SubmissionGate:
         return commits[::-1]
 
     async def _is_acceptable_history(self, own: Sequence[AgentCommit]) -> bool:
-        """Return whether the rules allow the commits up to the agent's head into the target's history."""
+        """Return whether the submission gate's rules allow the agent's commits ``own`` to enter the target branch's
+        history without being squashed.
+        """
         base, head = self.saved.base, self.saved.head
         if head == base:
             return True
-        if len(own) > KEPT_COMMITS_MAX or await self._has_snapshot_commit():
+        if len(own) > UNSQUASHED_COMMITS_MAX or await self._has_snapshot_commit():
             return False
         for commit in own:
             is_inspected = (commit.parents, commit.tree) == ((base,), self.saved.tree)
@@ -235,9 +253,9 @@ class _SubmissionGate:
                 commit.message
             ):  # the forge would close an issue, for example
                 return False
-            if await has_own_edits(Git(self.workspaces.home.git_folder), commit.tree, commit.parents):
+            if await is_merge_with_own_edits(Git(self.workspaces.home.git_folder), commit.tree, commit.parents):
                 return False
-            if not (is_inspected or await self.inspector.is_clean_commit(commit)):
+            if not (is_inspected or await self.inspector.is_acceptable_commit(commit)):
                 return False
         return True
 
@@ -249,7 +267,7 @@ class _SubmissionGate:
 
     @asynccontextmanager
     async def _open_clean_workspace(self) -> AsyncIterator[GitWorkspace]:
-        workspace = await self.workspaces.open_clean("gate", self.hooks_from, self.rules)
+        workspace = await self.workspaces.create_clean_workspace("gate", self.hooks_from, self.rules)
         try:
             yield workspace
         finally:

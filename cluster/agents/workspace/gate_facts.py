@@ -1,7 +1,9 @@
-"""Reads from the user's repository what the rules in ``policy/submissions/gate_rules.py`` need to know.
+"""Reads from the user's repository the facts that the submission gate's rules in ``policy/submissions/gate_rules.py``
+need.
 
-Only plumbing runs here, so no program or setting that came with a submission does. A diff may have any size: it goes to
-a file, and is scanned in pieces between which other work on the event loop goes on.
+Only git's plumbing commands run here, so no program or setting that came with a submission takes effect. A diff may
+have any size: it is written to a file and scanned in pieces, and other work on the event loop can run between the
+pieces.
 """
 
 from __future__ import annotations
@@ -38,7 +40,10 @@ _PATCH_INDEX_LINE_PATTERN = re.compile(rb"index ([0-9a-f]+)\.\.([0-9a-f]+)")
 
 
 class TreeDiffEntry(NamedTuple):
-    """Describes one path that differs between two trees. The mode and object of a side that lacks it are all zeros."""
+    """Describes one path that differs between two git trees.
+
+    If one of the trees lacks the path, the mode and object id for that tree are all zeros.
+    """
 
     old_mode: str
     new_mode: str
@@ -70,18 +75,22 @@ def parse_diff_tree_output(raw: str) -> list[TreeDiffEntry]:
 
 
 class GateInspector:
-    """Applies the gate's rules to work that began on the commit ``base``."""
+    """Applies the submission gate's rules to an agent's work that began on the commit ``base``."""
 
     def __init__(self, home: Home, clock: Clock, base: str, project: GateContext) -> None:
         self._home, self._clock, self._base, self._project = home, clock, base, project
         self._git = Git(home.git_folder)
 
     async def inspect_tree(self, tree: str) -> GateInspection:
-        """Return the findings on everything that ``tree`` changes since the base."""
+        """Apply the submission gate's rules to all changes from the base commit to ``tree``, and return the
+        findings.
+        """
         return await self._inspect_entries(self._base, tree, await self._diff_trees(self._base, tree), self._project)
 
-    async def is_clean_commit(self, commit: AgentCommit) -> bool:
-        """Return whether an intermediate commit adds nothing that must stay out of the target's history."""
+    async def is_acceptable_commit(self, commit: AgentCommit) -> bool:
+        """Return whether an agent's intermediate ``commit`` is free of content that must stay out of the target
+        branch's history, such as a secret.
+        """
         if not commit.parents:
             return False
         if entries := await self.list_own_changes(commit):
@@ -92,9 +101,9 @@ class GateInspector:
         return True
 
     async def list_own_changes(self, commit: AgentCommit) -> list[TreeDiffEntry]:
-        """Return the files that a commit changes from its first parent.
+        """Return the files that ``commit`` changes relative to its first parent.
 
-        For a merge, return only those that differ from all its parents.
+        For a merge commit, return only the files that differ from all its parents.
         """
         entries = await self._diff_trees(commit.parents[0], commit.tree)
         for parent in commit.parents[1:]:
@@ -115,11 +124,11 @@ class GateInspector:
         sizes = await self._read_blob_sizes(entries)
         changes = [await self._build_file_change(each, sizes) for each in entries]
         with TemporaryDirectory(prefix="swoosh-gate-") as scratch:
-            large = [each.path for each in changes if gate_rules.is_very_large(each)]
+            large = [each.path for each in changes if gate_rules.adds_very_large_file(each)]
             lines = await self._scan_changed_lines(old, new, large, Path(scratch) / "diff")
             changes = [
                 replace(change, lines=lines.get((entry.old_object, entry.new_object), ChangedLinesScan()))
-                for change, entry in zip(changes, map(_match_patch_representation, entries), strict=True)
+                for change, entry in zip(changes, map(_adjust_entry_to_patch, entries), strict=True)
             ]
             changes = await self._add_conflict_marker_sizes(changes, new, Path(scratch))
         facts = replace(
@@ -135,7 +144,7 @@ class GateInspector:
         return gate_rules.apply_gate_rules(changes, facts)
 
     async def _read_blob_sizes(self, entries: Sequence[TreeDiffEntry]) -> dict[str, int]:
-        """Return the size in bytes of each blob on either side of the entries."""
+        """Return the size in bytes of each old and new blob in the diff ``entries``, by blob id."""
         sides = [
             side for each in entries for side in ((each.old_mode, each.old_object), (each.new_mode, each.new_object))
         ]
@@ -162,11 +171,10 @@ class GateInspector:
     async def _scan_changed_lines(
         self, old: str, new: str, skipped: Sequence[str], file: Path
     ) -> dict[tuple[str, str], ChangedLinesScan]:
-        """Scan the changed lines of each file.
+        """Scan the lines that differ between the trees ``old`` and ``new``, and return the result for each file.
 
-        Key the results by its old and new blob, which need no unquoting, unlike names.
-
-        ``--text`` also shows files that an attribute hides from diffs, such as lock files.
+        Each result's key is the file's old and new blob id, because git quotes file names in a patch but not ids. With
+        ``--text``, the patch includes files that an attribute hides from diffs, such as lock files.
         """
         form = ("-r", "-M", "--patch", "--unified=0", "--text", "--full-index", "--irreversible-delete")
         paths = (f":(exclude,literal){path}" for path in skipped)
@@ -200,7 +208,7 @@ class GateInspector:
         return []
 
     async def _find_values_in_base(self, values: Collection[str]) -> list[str]:
-        """Return those of the values that occur in a file of the base commit."""
+        """Return the strings among ``values`` that occur in a file of the base commit."""
         if values:
             with suppress(GitError):  # it has none of them
                 words = ("grep", "-F", "-I", "-h", "--only-matching", "--no-line-number", "--no-column", "--no-color")
@@ -212,8 +220,11 @@ def _get_file_kind(mode: str) -> TreeEntryKind | None:
     return _FILE_KINDS_BY_MODE.get(mode, TreeEntryKind.FILE)
 
 
-def _match_patch_representation(entry: TreeDiffEntry) -> TreeDiffEntry:
-    """Adjust an entry to how a patch shows it: a link that became a file is one deletion and one new file."""
+def _adjust_entry_to_patch(entry: TreeDiffEntry) -> TreeDiffEntry:
+    """Adjust a diff entry so that its blob ids match the ids in a git patch.
+
+    A patch shows a link that became a file as one deletion and one new file.
+    """
     is_same_kind = _get_file_kind(entry.old_mode) is _get_file_kind(entry.new_mode)
     return entry if is_same_kind else entry._replace(old_object="0" * len(entry.old_object))
 
@@ -221,8 +232,8 @@ def _match_patch_representation(entry: TreeDiffEntry) -> TreeDiffEntry:
 def _split_patch(patch: BinaryIO) -> Iterator[tuple[tuple[str, str], str, str, str]]:
     """Split a patch into pieces of bounded size.
 
-    Yield for each piece the blobs of its file, the added lines, the removed lines, and the added text around the cut
-    from the previous piece.
+    For each piece, yield the old and new blob id of its file, the added lines, the removed lines, and the added text on
+    both sides of the boundary with the previous piece.
     """
     blobs, before, size = ("", ""), b"", 0
     sides = {b"+": bytearray(), b"-": bytearray()}
@@ -257,9 +268,10 @@ def _split_patch(patch: BinaryIO) -> Iterator[tuple[tuple[str, str], str, str, s
 
 
 async def find_colliding_ignored_paths(home: Home, changes: Sequence[FileChange]) -> list[str]:
-    """Return the ignored paths of the user's checkout that are at, above or below the paths that the changes add.
+    """Return the git-ignored paths in the user's checkout that collide with a path that ``changes`` add, because they
+    are the same path, a parent of it, or inside it.
 
-    For a link it is enough that a folder of that name would be ignored: other checkouts may have one.
+    An added link also collides if git would ignore a folder of that name, since other checkouts may have such a folder.
     """
     if home.top == home.git_folder:
         return []
@@ -291,7 +303,7 @@ def _exists_as_non_folder(path: Path) -> bool:
 
 
 async def _filter_untracked_ignored(git: Git, paths: Collection[str]) -> list[str]:
-    """Return those of the paths that are not tracked, and that an ignore rule matches."""
+    """Return the ``paths`` that git does not track and that an ignore rule matches."""
     if not (listed := await filter_ignored_paths(git, paths)):
         return []
     tracked = set(await git.read_entries("ls-files", "-z", "--cached", "--ignored", "--exclude-standard"))

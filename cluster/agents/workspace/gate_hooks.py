@@ -1,8 +1,8 @@
 """Runs the repository's commit hooks on a submission, in a workspace that no agent has touched.
 
-The hooks are those of the user's configuration and of the base commit: while they run, the files that make them up
-stay at the base's version, so a submission cannot switch them off. They are called as `git commit` calls them, but
-without it, because post-commit hooks must not announce or push commits that are only being tried.
+The hooks come from the user's configuration and from the base commit. While the hooks run, their files stay at the base
+commit's version, so a submission cannot switch them off. The hooks are called as `git commit` would call them. `git
+commit` itself is not used, because post-commit hooks must not announce or push commits that are only being tried.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from cluster.agents.git.command import Git, author_variables, join_nul_terminated
+from cluster.agents.git.command import Git, build_author_variables, join_nul_terminated
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy.paths import matches_path_patterns
@@ -70,11 +70,10 @@ class HookRefused(Exception):
 
 
 class CommitHookRunner:
-    """Runs the commit hooks in a clean workspace of the base commit.
+    """Runs the repository's commit hooks in a clean workspace of the base commit.
 
-    ``author`` is the name under which they see commits.
-
-    ``identity`` has variables such as GIT_AUTHOR_NAME, which replace that name with a person's.
+    ``author`` is the author name that the hooks see. ``identity`` has environment variables such as GIT_AUTHOR_NAME,
+    which replace that name with a person's name.
     """
 
     def __init__(
@@ -87,7 +86,7 @@ class CommitHookRunner:
         identity: Mapping[str, str] | None = None,
     ) -> None:
         self._workspace, self._clock, self._files, self._rules = workspace, clock, installed.files, rules
-        self._signed = author_variables(author, **{"core.hooksPath": os.devnull}) | dict(identity or {})
+        self._signed = build_author_variables(author, **{"core.hooksPath": os.devnull}) | dict(identity or {})
         self._folder: Path | None = None
 
     async def list_present_hooks(self) -> list[str]:
@@ -95,9 +94,9 @@ class CommitHookRunner:
         return _list_executable_hooks(await self._find_hooks_folder())
 
     async def is_commit_accepted(self, commit: AgentCommit, own: Sequence[TreeDiffEntry]) -> bool:
-        """Return whether the hooks accept a commit unchanged.
+        """Return whether the commit hooks accept ``commit`` without changing its files.
 
-        ``own`` are its own changes; for a merge, the hooks see only those.
+        ``own`` lists the changes that the commit itself makes. For a merge commit, the hooks see only these changes.
         """
         before = await self._revert_entries(commit.tree, own) if len(commit.parents) > 1 else commit.parents[0]
         try:
@@ -110,10 +109,11 @@ class CommitHookRunner:
         return await self._run_git("write-tree") == staged
 
     async def commit_with_hooks(self, parent: str, tree: str, messages: Sequence[str]) -> str:
-        """Commit ``tree`` as the hooks leave it, with the first of the messages that they accept.
+        """Run the commit hooks on ``tree``, commit it on ``parent`` with any fixes that the hooks make, and return the
+        commit's id. Use the first of ``messages`` that the hooks accept.
 
         Raises:
-            HookRefused: they refuse the files, or all the messages.
+            HookRefused: The hooks refuse the files, or all the messages.
         """
         staged = await self._stage_changes(parent, tree)
         try:
@@ -136,9 +136,10 @@ class CommitHookRunner:
         await self._run_hook("pre-commit")
 
     async def run_message_hooks(self, message: str) -> str:
-        """Run the hooks for a commit message, and return the message as they leave it.
+        """Run the prepare-commit-msg and commit-msg hooks on ``message``, and return the message with any edits that
+        they make.
 
-        Raise ``HookRefused`` if one fails.
+        Raise ``HookRefused`` if a hook fails.
         """
         file = self._workspace.folder / ".git" / "COMMIT_EDITMSG"
         file.write_text(message, errors="surrogateescape")
@@ -147,9 +148,10 @@ class CommitHookRunner:
         return file.read_text(errors="replace")
 
     async def _run_pre_commit_with_retry(self) -> None:
-        """Run pre-commit.
+        """Run the pre-commit hook.
 
-        If it fails, stage its changes and run it again, because formatters fix the files and refuse once.
+        If the hook fails, stage its changes and run it again, because formatters fix the files and fail on their first
+        run.
         """
         before = await self._list_unstaged_files()
         try:
@@ -177,7 +179,8 @@ class CommitHookRunner:
             raise HookRefused(f"{refusal}\n{advice}") from None
 
     async def _stage_changes(self, before: str, after: str) -> str:
-        """Check out ``after`` as staged changes to ``before``, both with the base's hooks. Return the staged tree.
+        """Set up the workspace so that the difference from ``before`` to ``after`` is staged, and return the staged
+        tree. On both sides, the hook files have the base commit's version.
 
         HEAD is detached, so that hooks which protect a branch do not object.
         """
@@ -201,7 +204,9 @@ class CommitHookRunner:
         )
 
     async def _write_modified_tree(self, tree: str, files: Sequence[tuple[str, str, str]]) -> str:
-        """Return the tree with these (mode, object, path) entries applied. Mode 0 deletes a path."""
+        """Apply the (mode, object id, path) entries ``files`` to the git ``tree``, and return the id of the
+        resulting tree. Mode 0 deletes a path.
+        """
         if not files:
             return tree
         index = str(self._workspace.scratch / "index")
@@ -230,7 +235,10 @@ class CommitHookRunner:
         output = OutputFile(self._workspace.scratch / "hook.log")
         ended = await run_command(command, output=output, seconds=HOOK_TIMEOUT_SECONDS, clock=self._clock)
         if not ended.succeeded:
-            text = f"the repository's {name} hook {ended}:\n{output.tail(_LINES, _CHARS) or '(it printed nothing)'}"
+            text = (
+                f"the repository's {name} hook {ended}:\n"
+                f"{output.read_sanitized_tail(_LINES, _CHARS) or '(it printed nothing)'}"
+            )
             raise HookRefused(text, timed_out=ended.stop is CommandEndCause.TIMEOUT)
 
     async def _run_git(self, *words: str, send: str = "", **variables: str) -> str:

@@ -6,7 +6,7 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.credentials import CREDENTIALS
+from cluster.agents.credentials import FORGE_CREDENTIALS
 
 _URL_LOGIN_PATTERN = re.compile(r"(https?://)[^/\s\"]*@")
 _AUTHORIZATION_HEADER_PATTERN = re.compile(r"(?i)\b(?:authorization|private-token):[^\"\n]*")
@@ -14,20 +14,22 @@ _AUTHORIZATION_HEADER_PATTERN = re.compile(r"(?i)\b(?:authorization|private-toke
 
 def strip_credentials(text: str) -> str:
     """Remove logins in HTTP URLs, authorization headers and known tokens from git settings, if a forge is in use."""
-    if not CREDENTIALS.is_guarding:
+    if not FORGE_CREDENTIALS.is_guarding:
         return text
-    return CREDENTIALS.remove_tokens(_AUTHORIZATION_HEADER_PATTERN.sub("", _URL_LOGIN_PATTERN.sub(r"\1", text)))
+    return FORGE_CREDENTIALS.remove_tokens(_AUTHORIZATION_HEADER_PATTERN.sub("", _URL_LOGIN_PATTERN.sub(r"\1", text)))
 
 
-def read_without_credentials(settings_file: Path) -> str | None:
-    """Return the text of a git settings file without its credentials, or None if it has none."""
+def read_settings_without_credentials(settings_file: Path) -> str | None:
+    """Return the text of a git settings file with its credentials removed, or None if the file contains no
+    credentials.
+    """
     text = _read_text_or_empty(settings_file)
     return clean if (clean := strip_credentials(text)) != text else None
 
 
-def has_token(file: Path) -> bool:
-    """Return whether a file contains one of the tokens that this process holds."""
-    return bool(CREDENTIALS.tokens) and CREDENTIALS.contains_token(_read_text_or_empty(file))
+def file_contains_token(file: Path) -> bool:
+    """Return whether ``file`` contains one of the forge tokens that this process holds."""
+    return bool(FORGE_CREDENTIALS.tokens) and FORGE_CREDENTIALS.contains_token(_read_text_or_empty(file))
 
 
 def _read_text_or_empty(file: Path) -> str:

@@ -1,4 +1,7 @@
-"""Finds the source files in a workspace that git ignores. No commit has them, so they are deleted with the folder."""
+"""Finds the source files in a workspace that git ignores.
+
+No commit contains these files, so they are lost when the workspace is deleted.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +14,18 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_source_file, is_tool_output
 from swoosh.text import replace_unprintable
 
-_FOLDER_FILES_MAX = 5_000
-"""An ignored folder with more files than this is assumed to hold data or packages."""
+_IGNORED_FOLDER_FILES_MAX = 5_000
+"""Limits the search for ignored source files.
+
+An ignored folder with this many files or more is assumed to hold data or packages, and is skipped.
+"""
 _GENERATED_FOLDER_MARKERS = frozenset({"pyvenv.cfg", "CACHEDIR.TAG", "CMakeCache.txt"})
 
 
 async def list_ignored_sources(git: Git) -> tuple[str, ...]:
-    """Return the paths of ignored source files, without the output of builds and package managers.
+    """Return the paths of the git-ignored source files, without the output of builds and package managers.
 
-    Return none on an error, since a damaged index must not hinder saving.
+    Return an empty tuple on an error, since a damaged git index must not prevent the work from being saved.
     """
     try:
         return tuple(sorted(map(replace_unprintable, await _find_ignored_sources(git))))
@@ -32,11 +38,11 @@ async def _find_ignored_sources(git: Git) -> list[str]:
     for entry in await git.read_entries("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"):
         if not is_tool_output(entry.rstrip("/")):
             paths = (
-                list(islice(_walk_non_generated_files(git.folder, entry), _FOLDER_FILES_MAX))
+                list(islice(_walk_non_generated_files(git.folder, entry), _IGNORED_FOLDER_FILES_MAX))
                 if entry.endswith("/")
                 else [entry]
             )
-            if len(paths) < _FOLDER_FILES_MAX:
+            if len(paths) < _IGNORED_FOLDER_FILES_MAX:
                 found += (path for path in paths if is_source_file(path) and not is_tool_output(path))
     if not found:
         return []

@@ -1,4 +1,6 @@
-"""Gives a workspace what a checkout lacks: the user's hooks, and the ignored files that ``.worktreeinclude`` names."""
+"""Gives a workspace the files that a fresh git checkout lacks: the user's git hooks, and the ignored files that
+``.worktreeinclude`` names.
+"""
 
 from __future__ import annotations
 
@@ -11,21 +13,25 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git, join_nul_terminated
 from cluster.agents.workspace.folders import copy_into_workspace
-from cluster.agents.workspace.location import IN_CHECKOUT_FOLDER_NAME
+from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
 from cluster.agents.workspace.private import find_hooks_folder, find_hooks_in_checkout
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.clock import SystemClock
 
 WORKTREE_INCLUDE_FILE = ".worktreeinclude"
-_OWN_EXCLUDE_RULES_MAX = 1_000
-"""At most this many copied files get their own exclude rule although another rule ignores them.
+_REDUNDANT_EXCLUDE_RULES_MAX = 1_000
+"""Limits how many files that are copied into a workspace get their own git exclude rule although another rule already
+ignores them.
 
-Each rule slows git down.
+Each additional rule slows git down.
 """
 
 
 async def copy_hooks(git: Git, source: SourceRepository) -> None:
-    """Make git run the same hooks in the workspace as in the source. Changing them there changes none of the user's."""
+    """Make git run the same hooks in the workspace as in the user's repository ``source``.
+
+    Editing the workspace's hooks does not change the user's hooks.
+    """
     folder = find_hooks_folder(source)
     if relative := find_hooks_in_checkout(source):
         if source.has_checkout:  # husky's folder is ignored, so no checkout has it
@@ -39,9 +45,10 @@ async def copy_hooks(git: Git, source: SourceRepository) -> None:
 
 
 def _copy_hook(hook: Path, copy: Path, workspace: Path, source: SourceRepository, is_shared: bool) -> None:
-    """Copy one hook into the workspace.
+    """Copy one git hook into the workspace.
 
-    Call a script that lives elsewhere in place instead, since it may look for files near itself.
+    If the hook's script is in a shared folder or is linked from elsewhere, write a wrapper that calls the original
+    instead, since the script may look for files near itself.
     """
     copy.parent.mkdir(parents=True, exist_ok=True)
     script = hook.resolve()
@@ -58,9 +65,9 @@ def _copy_hook(hook: Path, copy: Path, workspace: Path, source: SourceRepository
 
 
 def build_hook_command(hook: Path, *arguments: str) -> tuple[str, ...]:
-    """Build the command that runs a hook.
+    """Build the command that runs a git hook.
 
-    It uses a git alias, so that the hook gets the PATH that git gives it, and needs no #! line.
+    The command uses a git alias, so that the hook gets the same PATH as when git runs it, and needs no #! line.
     """
     return "git", "-c", "alias.swoosh-hook=!:; exec", "swoosh-hook", str(hook), *arguments
 
@@ -72,7 +79,9 @@ async def copy_included_files(git: Git, source: SourceRepository) -> None:
 
 
 async def list_included_files(source: SourceRepository) -> list[str]:
-    """Return the ignored files of the user's checkout that are copied into a workspace."""
+    """Return the ignored files of the user's checkout that ``.worktreeinclude`` selects for copying into a
+    workspace.
+    """
     return await list_included_files_under(source.git, ())
 
 
@@ -88,16 +97,16 @@ async def list_included_files_under(git: Git, paths: Sequence[str]) -> list[str]
         "--ignored",
         f"--exclude-from={WORKTREE_INCLUDE_FILE}",
         "--",
-        f":(exclude){IN_CHECKOUT_FOLDER_NAME}",
+        f":(exclude){IN_CHECKOUT_WORKSPACES_FOLDER}",
     )
     named = await git.read_entries("ls-files", "-z", *words, *(f":(literal){path}" for path in paths))
     return await filter_ignored_paths(git, named)
 
 
 async def _copy_as_ignored(git: Git, source: SourceRepository, names: Sequence[str]) -> None:
-    """Copy files from the user's checkout.
+    """Copy the files ``names`` from the user's checkout into the workspace.
 
-    Make git ignore them in the workspace, even if the agent rewrites .gitignore.
+    Make git ignore the copies, even if the agent rewrites .gitignore.
     """
     copied, clock = [], SystemClock()
     for name in names:
@@ -105,22 +114,24 @@ async def _copy_as_ignored(git: Git, source: SourceRepository, names: Sequence[s
             copied.append(name)
         await clock.sleep(0)  # there may be very many, and heartbeats must go on
     copied.sort(key=lambda name: name.count("/"))  # secrets lie near the top, and packages deep down
-    deep = copied[_OWN_EXCLUDE_RULES_MAX:]
-    exclude_files(git.folder, sorted(set(copied) - set(await filter_ignored_paths(git, deep))))
+    deep = copied[_REDUNDANT_EXCLUDE_RULES_MAX:]
+    exclude_files_from_git(git.folder, sorted(set(copied) - set(await filter_ignored_paths(git, deep))))
 
 
-def exclude_files(workspace: Path, names: Sequence[str]) -> None:
-    """Make git ignore these files of a workspace. Raise OSError as ``exclude_patterns`` does."""
+def exclude_files_from_git(workspace: Path, names: Sequence[str]) -> None:
+    """Make git ignore the files ``names`` in ``workspace``.
+
+    Raise OSError if git's exclude file has been replaced with a link.
+    """
     patterns = (re.sub(r"[\\*?\[ ]", r"\\\g<0>", name).replace("\n", "?") for name in names)
-    exclude_patterns(workspace, [f"/{pattern}" for pattern in patterns])
+    add_git_exclude_patterns(workspace, [f"/{pattern}" for pattern in patterns])
 
 
-def exclude_patterns(workspace: Path, patterns: Sequence[str]) -> None:
-    """Make git ignore the files of a workspace that match these patterns.
+def add_git_exclude_patterns(workspace: Path, patterns: Sequence[str]) -> None:
+    """Make git ignore the files in ``workspace`` that match ``patterns``.
 
     Raises:
-        OSError: a command there has replaced git's exclude file with a link, which could lead to one of the user's
-            files.
+        OSError: A command has replaced git's exclude file with a link, which could lead to one of the user's files.
     """
     file = workspace.resolve() / ".git" / "info" / "exclude"
     if file.resolve() != file:
@@ -130,9 +141,9 @@ def exclude_patterns(workspace: Path, patterns: Sequence[str]) -> None:
 
 
 async def filter_ignored_paths(git: Git, paths: Collection[str]) -> list[str]:
-    """Return those of the paths that an ignore rule matches, whether they are tracked or not."""
+    """Return the ``paths`` that a git ignore rule matches, whether git tracks them or not."""
     if not paths:
         return []
     words = ("check-ignore", "-z", "--stdin", "--no-index")  # with the index, a path in a submodule is an error
-    _, listed = await git.run_test(*words, send=join_nul_terminated(f"./{path}" for path in paths))
+    _, listed = await git.run_yes_no_command(*words, send=join_nul_terminated(f"./{path}" for path in paths))
     return [path.removeprefix("./") for path in listed.split("\0")[:-1]]

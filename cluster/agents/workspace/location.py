@@ -1,7 +1,8 @@
-"""Chooses the folder below which workspaces are made.
+"""Chooses the root folder below which workspaces are created.
 
-It is outside the user's checkout, where their test runner would find an agent's files. It is below no hidden folder,
-because some programs skip or refuse every path with one, and then a check fails that passes for the user.
+The root is outside the user's checkout, where the user's test runner would find an agent's files. A root below a hidden
+folder is avoided, because some programs skip or refuse every path that contains a hidden folder, so that a check would
+fail although it passes for the user.
 """
 
 from __future__ import annotations
@@ -13,12 +14,12 @@ from pathlib import Path
 from cluster.agents.home import Home, user_cache_folder
 from cluster.agents.interfaces import RepositoryError
 
-IN_CHECKOUT_FOLDER_NAME = ".swoosh"
-"""This folder in the checkout holds the workspaces of agents that can edit files only below the folder in which
-they were started.
+IN_CHECKOUT_WORKSPACES_FOLDER = ".swoosh"
+"""Names the folder inside the user's checkout that holds the workspaces of agents that can edit files only below
+the folder in which they were started.
 """
 TEMPORARY_FOLDERS = (Path("/var/tmp"), Path("/tmp"))
-"""These are the machine's folders for temporary files. The first survives a restart."""
+"""Lists the machine's folders for temporary files. The first folder keeps its contents when the machine restarts."""
 
 
 def list_workspace_roots() -> list[Path]:

@@ -1,7 +1,8 @@
-"""Updates lock files with their own tools, in the sandbox of a workspace.
+"""Updates dependency lock files by running their package managers in the sandbox of a workspace.
 
-An agent without a network can only edit a manifest. So SWOOSH does the rest for every agent whose work changes
-dependencies; if the agent has done it already, the tool changes nothing.
+An agent without network access can edit a manifest, but cannot update its lock file. So SWOOSH updates the lock files
+for every agent whose work changes dependencies. If the agent has already updated them, the package manager changes
+nothing.
 """
 
 from __future__ import annotations
@@ -25,7 +26,9 @@ _CONFLICT_MARKER_PATTERN = re.compile(rb"^<{7} ", re.MULTILINE)
 
 
 class SandboxedWorkspace(Protocol):
-    """Defines the part of ``GitWorkspace`` that a lock file update needs. The methods are described there."""
+    """Defines the methods of ``GitWorkspace`` that a lock file update needs. ``GitWorkspace`` documents these
+    methods.
+    """
 
     @property
     def base(self) -> str: ...
@@ -39,8 +42,9 @@ class SandboxedWorkspace(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class DependencyChanges:
-    """Holds the manifests in which some work changes dependencies, their lock files, and all files that the work
-    changes.
+    """Describes how an agent's work changes dependencies.
+
+    It holds the manifests whose dependencies have changed, the lock files of those manifests, and all changed files.
     """
 
     manifests: list[str]
@@ -49,9 +53,10 @@ class DependencyChanges:
 
 
 async def find_dependency_changes(git: Git, before: str, after: str, commands: str = "") -> DependencyChanges:
-    """Find the dependency changes between two trees.
+    """Find the dependency changes between the git trees ``before`` and ``after``.
 
-    ``commands`` are the project's commands, which decide between two lock files.
+    ``commands`` is the text of the project's commands. If a manifest has two possible lock files, the commands show
+    which of them is in use.
     """
 
     async def text(tree: str, path: str) -> str:
@@ -70,13 +75,15 @@ async def find_dependency_changes(git: Git, before: str, after: str, commands: s
 
 
 async def update_lock_files(workspace: SandboxedWorkspace, changes: DependencyChanges, commands: str) -> list[str]:
-    """Update the lock files to match an agent's manifests. Return those that were changed.
+    """Update the lock files to match the manifests that an agent has changed.
 
-    Leave a failure to the check if the agent has written the lock file itself, or if the project's ``commands`` do not
-    use that tool.
+    Return the paths of the lock files that were changed.
+
+    Ignore a package manager's failure if the agent has written the lock file itself, or if the project's ``commands``
+    do not use that package manager. The project's check then decides whether the work is sound.
 
     Raises:
-        SetupFailed: a tool has failed.
+        SetupFailed: A package manager has failed.
     """
     updated = []
     for lock in changes.locks:
@@ -96,12 +103,13 @@ async def update_lock_files(workspace: SandboxedWorkspace, changes: DependencyCh
 
 
 async def update_lock_file(workspace: SandboxedWorkspace, lock: LockFile) -> None:
-    """Update a lock file to match the manifests in the workspace. Stage nothing.
+    """Update a lock file to match the manifests in the workspace, without staging it.
 
-    Its versions are kept as far as possible. So after a conflict, first give it the content of one side.
+    The versions in the lock file are kept as far as possible. So after a merge conflict, the caller must first give the
+    file the content of one side of the merge.
 
     Raises:
-        SetupFailed: the tool is missing, has failed, or took too long.
+        SetupFailed: The package manager is missing, has failed, or took too long.
     """
     script = f"cd {shlex.quote(f'./{lock.folder}')} || exit; {lock.command}"
     await workspace.run_step(f"the update of {lock.path} with {lock.ecosystem.name}", ("sh", "-c", script))

@@ -1,7 +1,8 @@
-"""Lets the repository's hooks choose among the messages for each commit.
+"""Chooses a message for each commit by trying candidates against the repository's commit message hooks.
 
-As in the gate, they are the hooks of the base, and run in a sandboxed workspace. They see the user's identity and the
-name of the branch, from which many of them make a trailer or a prefix. The files have already passed pre-commit.
+As in the submission gate, the hooks come from the base commit, and run in a sandboxed workspace. The hooks see the
+user's identity and the name of the branch, from which many hooks make a trailer or a prefix. The pre-commit hook is not
+run, since the files have already passed it.
 """
 
 from __future__ import annotations
@@ -22,16 +23,17 @@ async def choose_accepted_messages(
     identity: Mapping[str, str],
     candidates: Sequence[tuple[str, Sequence[str]]],
 ) -> list[str]:
-    """Return, for each task, the first of its commit messages that the hooks accept, as they leave it.
+    """Return, for each task in ``candidates``, the first commit message that the repository's hooks accept, with any
+    edits that the hooks make.
 
     Raises:
-        HookRefused: they accept no message for a task.
-        RepositoryError: their workspace cannot be set up.
+        HookRefused: The hooks accept no message for a task.
+        RepositoryError: The workspace for the hooks cannot be set up.
     """
     installed = await find_installed_hooks(workspaces.home, base)
     if set(installed.names) <= {"pre-commit"}:
         return [messages[0] for _, messages in candidates]
-    workspace = await workspaces.open_clean("take", base, rules)
+    workspace = await workspaces.create_clean_workspace("take", base, rules)
     try:
         await workspace.git("update-ref", f"refs/heads/{branch}", base)
         await workspace.git("symbolic-ref", "HEAD", f"refs/heads/{branch}")

@@ -7,21 +7,25 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.command import Git, GitError, author_variables, git
+from cluster.agents.git.command import Git, GitError, build_author_variables, git
 from cluster.agents.home import Home
 from cluster.agents.workspace.folders import delete_folders
-from cluster.agents.workspace.location import IN_CHECKOUT_FOLDER_NAME
+from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
 from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.agents.workspace.snapshot import commit_snapshot, write_working_tree
-from cluster.agents.workspace.strays import read_reflog
+from cluster.agents.workspace.strays import find_reflog_commits
 
 _START_COMMIT_REF = "refs/worktree/begun"
-"""This ref points to the commit on which the agent began. The worktree of a review does not have it."""
+"""Names the ref that points to the commit on which the agent began its work. The worktree of a review has no such
+ref.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class OldWorktree:
-    """Represents a worktree that an old version has left in ``folder``, which is named ``AGENT/TASK.N``."""
+    """Represents a git worktree that an old version of SWOOSH has left in ``folder``, which is named
+    ``AGENT/TASK.N``.
+    """
 
     home: Home
     folder: Path
@@ -37,12 +41,15 @@ class OldWorktree:
         return self.folder.name.rpartition(".")[0]
 
     async def collect_work_commits(self) -> list[str]:
-        """Return commits that contain everything the agent did. They are in the user's repository, but on no ref yet.
+        """Return commits that contain all the agent's work in this worktree.
+
+        The commits are in the user's repository, but no ref points to them yet.
 
         Raises:
-            GitError, OSError: the worktree cannot be read, or has work that no commit of this repository can keep.
+            GitError, OSError: The worktree cannot be read, or has work in a submodule, which no commit of this
+                repository can hold.
         """
-        inside = Git(self.folder, variables=author_variables(self.agent))
+        inside = Git(self.folder, variables=build_author_variables(self.agent))
         head, begun = await inside("rev-parse", "HEAD"), await inside.resolve(_START_COMMIT_REF)
         if begun is None:
             return []
@@ -55,7 +62,7 @@ class OldWorktree:
         if tree != await inside("rev-parse", "HEAD^{tree}"):
             parents = [head, *filter(None, [await inside.resolve("MERGE_HEAD")])]
             head = await commit_snapshot(inside, self.task, tree, parents, int((self.folder / ".git").stat().st_mtime))
-        _, left = await read_reflog(inside)
+        _, left = await find_reflog_commits(inside)
         return [
             commit for commit in (await inside("merge-base", "--independent", head, *left)).split() if commit != begun
         ]
@@ -74,11 +81,12 @@ _FIND_SUBMODULE_WORK_COMMAND = "git status --porcelain; git rev-list --max-count
 
 
 def find_old_worktrees(home: Home) -> Iterator[OldWorktree]:
-    """Yield all worktrees that old versions have left.
+    """Yield all git worktrees that old versions of SWOOSH have left behind.
 
-    In a worktree ``.git`` is a file, while in a workspace it is a folder.
+    They are told apart from current workspaces by their ``.git``, which is a file in a worktree and a folder in a
+    workspace.
     """
-    for root in (home.cache_folder / "agents", home.top / IN_CHECKOUT_FOLDER_NAME):
+    for root in (home.cache_folder / "agents", home.top / IN_CHECKOUT_WORKSPACES_FOLDER):
         for link in sorted(root.glob("*/*/.git")):
             if link.is_file() and not WorkspaceRecordStore(home).has_record(link.parent.resolve()):
                 yield OldWorktree(home, link.parent)

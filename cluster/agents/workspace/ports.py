@@ -1,7 +1,7 @@
 """Reserves a range of free ports for each workspace, so that the servers of parallel attempts do not collide.
 
-The reservation is a socket that is bound to the port before the range, and does not listen. So it holds across users
-and repositories, needs no file, and ends with the process.
+The reservation is a socket that is bound to the port just below the range, and does not listen. So the reservation
+holds across users and repositories, needs no file, and ends with the process.
 """
 
 from __future__ import annotations
@@ -26,19 +26,19 @@ class PortReservation:
 
     @property
     def variables(self) -> dict[str, str]:
-        """Return the environment variables that tell a command its ports."""
+        """Return the environment variables that tell a command in the workspace which ports it may use."""
         return {"SWOOSH_PORT": str(self.first), "SWOOSH_PORTS": f"{self.first}-{self.first + PORTS_PER_WORKSPACE - 1}"}
 
     def release(self) -> None:
-        """End the reservation. Call it once."""
+        """Release the reserved ports by closing the reserving socket. Call this method only once."""
         os.close(self.descriptor)
 
 
 def reserve_port_range() -> PortReservation:
-    """Reserve the first range that no workspace has, and in which no port is in use.
+    """Reserve the first range of ports that no other workspace has reserved, and in which no port is in use.
 
     Raises:
-        RepositoryError: no range is free.
+        RepositoryError: No range is free.
     """
     for before in range(FIRST, LAST, PORTS_PER_WORKSPACE + 1):
         with socket.socket() as reservation:

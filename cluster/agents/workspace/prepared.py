@@ -27,17 +27,25 @@ from cluster.runtime.clock import Clock
 from swoosh.hashing import compute_hex_digest
 
 SETUP_CACHE_FOLDER_NAME = "_prepared"
-"""Cached setup results are in this folder. No agent can have its name."""
-CACHED_RESULTS_MAX = 6
-"""This many results are kept for one repository. The least recently used are deleted first."""
+"""Names the folder that holds cached setup results.
+
+The name is not a valid agent name, so it cannot collide with an agent's folder.
+"""
+CACHED_SETUP_RESULTS_MAX = 6
+"""Is the number of setup results that are cached for one repository. The least recently used results are deleted
+first.
+"""
 _FILES, _ABOUT = "files", "about.json"
 _LOCK_POLL_SECONDS = 0.1
 _BINARY_CHECK_BYTES = 8_000
-"""As in git, a file counts as text if this many bytes at its start contain no zero byte."""
+"""Is the number of bytes at the start of a file that are examined to tell text from binary data.
+
+As in git, a file counts as text if these bytes contain no zero byte.
+"""
 _ROOT_SUFFIX_CHARS = 6
 
 FileStatsByPath = Mapping[str, tuple[int, int, int]]
-"""Maps each path to its mode, size and modification time. Only a regular file has the last two."""
+"""Maps each path to its mode, size and modification time. The size and time are 0 for anything but a regular file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,9 +77,9 @@ class _CacheMetadata:
 
 
 class SetupCacheEntry:
-    """Stores and restores the setup result with this ``key`` for one workspace.
+    """Stores and restores the cached result of a setup command, identified by ``key``, for one workspace.
 
-    All workspaces that use it lie below ``anchor``.
+    All workspaces that share the cached result are below the folder ``anchor``.
     """
 
     def __init__(self, root: Path, key: str, workspace: Path, anchor: Path, clock: Clock) -> None:
@@ -86,7 +94,8 @@ class SetupCacheEntry:
 
     @asynccontextmanager
     async def acquire_lock(self, seconds: float) -> AsyncIterator[bool]:
-        """Wait up to ``seconds`` for another run of this setup to finish, and hold its lock.
+        """Acquire the lock on this setup cache entry, waiting up to ``seconds`` for another run of the same setup
+        command to finish.
 
         Yield whether the lock was acquired.
         """
@@ -100,9 +109,9 @@ class SetupCacheEntry:
                 os.close(lock)
 
     async def restore(self) -> bool:
-        """Copy the cached result into the workspace.
+        """Copy the cached setup result into the workspace, and return whether that succeeded.
 
-        Return False if there is none, or if it is damaged or does not fit.
+        Return False if no result is cached, or if the result is damaged or does not fit into this workspace.
         """
         about = self._read_metadata()
         if about is None or (kept := about.kept) is None or not self._can_restore(kept):
@@ -128,11 +137,13 @@ class SetupCacheEntry:
         return await self._stat_recursively(self._workspace, {*os.listdir(self._workspace)} - {".git"})
 
     async def store_result(self, before: FileStatsByPath, inputs: Collection[str], folders: Collection[str]) -> None:
-        """Cache the files that were created since ``before``.
+        """Cache the files that the setup command has created since the file listing ``before`` was made.
 
-        Call this while holding the lock. If it fails, the setup only runs again.
+        Call this method while holding the entry's lock. If caching fails, the only consequence is that the setup
+        command runs again.
 
-        Without its ``folders``, the setup may have installed somewhere else, so that a copy would lack the packages.
+        ``folders`` are the folders that the setup command is expected to create. If any is missing, the result is
+        marked as uncacheable, because the packages may have been installed outside the workspace.
         """
         draft = self._folder.with_suffix(".draft")
         try:
@@ -152,9 +163,10 @@ class SetupCacheEntry:
     async def _copy_setup_output(
         self, before: FileStatsByPath, inputs: Collection[str], copy: Path
     ) -> _CachedSetupResult | None:
-        """Copy the setup's output into ``copy``, and describe it.
+        """Copy the files that the setup command has written into the folder ``copy``, and return their description.
 
-        Return None if the setup changed a file that the key does not cover, or created one that cannot be moved.
+        Return None if the command changed a file that the cache key does not cover, or created a file that cannot be
+        moved to another workspace.
         """
         after = await self.stat_workspace_files()
         changed = sorted(name for name, stamp in before.items() if after.get(name) != stamp)
@@ -191,7 +203,10 @@ class SetupCacheEntry:
             return None
 
     def _can_restore(self, kept: _CachedSetupResult) -> bool:
-        """Return whether nothing is in the way of the copy, and no link would lead it out of the workspace."""
+        """Return whether the cached setup result ``kept`` can be copied into the workspace: no existing file is in
+        the way, no link would lead the copy out of the workspace, and the targets of the result's outside links
+        exist.
+        """
         paths = [self._workspace / name for name in (*kept.entries, *kept.replaced)]
         return (
             all(path.resolve() == path and path.parent.is_dir() for path in paths)
@@ -213,10 +228,12 @@ class SetupCacheEntry:
         return stamps
 
     async def _evict_old_results(self) -> None:
-        """Delete the least recently used results, and those that a killed process has left half written."""
+        """Delete the least recently used setup results from the cache, and any results that a killed process has
+        left half written.
+        """
         store = self._folder.parent
         results = sorted((each for each in store.iterdir() if not each.suffix), key=os.path.getmtime, reverse=True)
-        wanted = {each.name for each in results[:CACHED_RESULTS_MAX]}
+        wanted = {each.name for each in results[:CACHED_SETUP_RESULTS_MAX]}
         for key in {each.stem for each in store.iterdir()} - wanted:
             if (lock := try_lock(store / f"{key}.lock")) is not None:
                 try:
@@ -230,8 +247,9 @@ def _hash_file_stats(stamps: FileStatsByPath) -> str:
 
 
 def _rewrite_workspace_path(path: Path, old: str, new: str) -> None:
-    """Replace the old workspace's path in a file or link, as the scripts of a virtual environment and editable
-    packages require.
+    """Replace the workspace path ``old`` with ``new`` in a file's content or a link's target.
+
+    The scripts of a virtual environment and editable packages contain such paths.
     """
     if path.is_symlink():
         target = os.readlink(path)

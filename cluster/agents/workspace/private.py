@@ -1,7 +1,8 @@
-"""Makes a private repository that borrows the objects of another one, and starts with its settings and refs.
+"""Creates a workspace's private git repository, which borrows the objects of a source repository, and starts with the
+source's settings and refs.
 
-Nothing that git does in the private repository changes the other one. The git folder is written file by file, because
-`git clone` copies no settings, and each git process would delay the start of an attempt.
+Nothing that git does in the private repository changes the source repository. The git folder is written file by file,
+because `git clone` copies no settings, and each git process would delay the start of an attempt.
 """
 
 from __future__ import annotations
@@ -15,20 +16,21 @@ from itertools import pairwise
 from pathlib import Path
 
 from cluster.agents.git.command import Git
-from cluster.agents.git.settings import Setting, format_config_file
-from cluster.agents.workspace.attributes import hide_false_changes
+from cluster.agents.git.settings import GitSetting, format_config_file
+from cluster.agents.workspace.attributes import hide_false_modifications
 from cluster.agents.workspace.hidden_tokens import strip_credentials
 from cluster.agents.workspace.source import SourceRepository
 
 NO_HOOKS_OPTIONS = ("-c", f"core.hooksPath={os.devnull}")
-"""Put these options before a git command that must not run hooks."""
+"""Holds the git options that disable all hooks. Put them before the git subcommand."""
 _UNCOPIED_SETTINGS_PATTERN = re.compile(
     r"core\.(?:repositoryformatversion|bare|worktree|sharedrepository)|extensions\.(?!objectformat|partialclone).*"
     r"|include(?:if)?\..*|remote\..*\.mirror"
 )
-"""Matches the settings that describe the other repository's own layout.
+"""Matches the git settings that are not copied into a workspace, because they describe the source repository's own
+layout.
 
-With ``mirror``, a push would undo newer branches.
+A remote's ``mirror`` setting is not copied either, since a push from the workspace would then undo newer branches.
 """
 _FORCED_SETTINGS = {
     "core.repositoryformatversion": "1",
@@ -44,7 +46,7 @@ _FORCED_SETTINGS = {
 }
 _COPIED_FILES = ("info/exclude", "info/attributes", "info/grafts", "shallow")
 _ENCRYPTION_KEY_FOLDERS = ("git-crypt", "crypt")
-"""git-crypt and transcrypt keep the data for their filters in these folders."""
+"""Lists the folders in a git folder in which git-crypt and transcrypt keep the data for their encryption filters."""
 _REMOTE_URL_KEY_PATTERN = re.compile(r"remote\..*\.(?:push)?url")
 _BLOCKED_PUSH_URL = "a-workspace-cannot-push-to-your-repository"
 
@@ -81,12 +83,14 @@ def create(git_folder: Path, source: SourceRepository, commit: str) -> None:
 async def check_out_detached(git: Git, commit: str) -> None:
     """Check out a commit with a detached HEAD. Discard local changes, and run no hook."""
     await git(*NO_HOOKS_OPTIONS, "-c", "checkout.workers=0", "checkout", "--quiet", "--force", "--detach", commit, "--")
-    await hide_false_changes(git)
+    await hide_false_modifications(git)
 
 
 def _prepare_alternate_folders(git_folder: Path, source: SourceRepository) -> list[Path]:
-    """Return the object folders to borrow from. Git LFS borrows too, from a folder named ``lfs`` beside each of
-    them.
+    """Return the folders from which the private repository borrows git objects (git's alternates).
+
+    Git LFS borrows its objects from a folder named ``lfs`` beside each alternate. If the source stores its LFS objects
+    elsewhere, create an empty alternate with a link to them.
     """
     if source.lfs_folder == source.git_folder / "lfs":
         return [source.git_folder / "objects"]
@@ -96,8 +100,10 @@ def _prepare_alternate_folders(git_folder: Path, source: SourceRepository) -> li
     return [source.git_folder / "objects", empty]
 
 
-def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterator[Setting]:
-    """Yield the repository's own settings, and those global ones that depend on its location or branch."""
+def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterator[GitSetting]:
+    """Yield the git settings for a workspace: the source repository's own settings, the global settings that depend
+    on that repository's location or branch, and the settings that SWOOSH forces.
+    """
     conditional = _find_conditional_keys(source)
     for setting in source.settings:
         is_needed = setting.scope in ("local", "worktree") or setting.key in conditional
@@ -105,20 +111,20 @@ def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterato
             yield from (
                 _rewrite_remote_url(setting, source) if _REMOTE_URL_KEY_PATTERN.fullmatch(setting.key) else [setting]
             )
-    yield from (Setting(key, value) for key, value in _FORCED_SETTINGS.items())
+    yield from (GitSetting(key, value) for key, value in _FORCED_SETTINGS.items())
     if source.get_setting("core.hookspath") is not None:
-        yield Setting("core.hookspath", str(find_hooks_in_checkout(source) or git_folder / "hooks"))
+        yield GitSetting("core.hookspath", str(find_hooks_in_checkout(source) or git_folder / "hooks"))
 
 
-def _strip_setting_credentials(setting: Setting) -> Setting:
+def _strip_setting_credentials(setting: GitSetting) -> GitSetting:
     value = setting.value and strip_credentials(setting.value)
     return replace(setting, key=strip_credentials(setting.key), value=value)
 
 
 def _find_conditional_keys(source: SourceRepository) -> set[str]:
-    """Return the keys that are set in files which ``includeIf`` has included.
+    """Return the keys of the git settings that come from files included by ``includeIf``.
 
-    In a workspace the condition may not hold.
+    These settings must be copied, since the condition of ``includeIf`` may not hold in a workspace.
     """
     files = set[Path | None]()
     for before, setting in pairwise(source.settings):
@@ -128,10 +134,11 @@ def _find_conditional_keys(source: SourceRepository) -> set[str]:
     return {setting.key for setting in source.settings if setting.file in files}
 
 
-def _rewrite_remote_url(setting: Setting, source: SourceRepository) -> list[Setting]:
-    """Make the remote's URL absolute if it is a folder.
+def _rewrite_remote_url(setting: GitSetting, source: SourceRepository) -> list[GitSetting]:
+    """Return the git settings that replace a remote's URL ``setting`` in a workspace.
 
-    If that folder is the repository itself, add a setting that makes pushes fail.
+    If the URL is a local folder, make the path absolute. If that folder is the source repository itself, add a setting
+    that makes pushes fail.
     """
     address = (setting.value or "").removeprefix("file://")
     if ":" in address.partition("/")[0]:
@@ -140,7 +147,7 @@ def _rewrite_remote_url(setting: Setting, source: SourceRepository) -> list[Sett
     absolute = setting if (setting.value or "").startswith("file://") else replace(setting, value=str(place))
     if place.resolve() not in (source.git_folder, *source.list_checkouts()):
         return [absolute if place.exists() else setting]  # else it may be a name for `insteadOf`
-    blocked = Setting(f"{setting.key.rpartition('.')[0]}.pushurl", _BLOCKED_PUSH_URL)
+    blocked = GitSetting(f"{setting.key.rpartition('.')[0]}.pushurl", _BLOCKED_PUSH_URL)
     return [blocked] if setting.key == blocked.key else [absolute, blocked]
 
 
@@ -151,7 +158,9 @@ def find_hooks_folder(source: SourceRepository) -> Path:
 
 
 def find_hooks_in_checkout(source: SourceRepository) -> Path | None:
-    """Return the relative path of the hooks if they are among the project's files, as husky's are."""
+    """Return the path of the git hooks folder relative to the checkout, if that folder is among the project's
+    files, as with husky. Otherwise return None.
+    """
     folder = find_hooks_folder(source)
     if not folder.is_relative_to(source.top) or (source.has_checkout and folder.is_relative_to(source.git_folder)):
         return None

@@ -1,29 +1,32 @@
-"""Reads and extends the branch of a task's pull request, for the attempts that rework it.
+"""Reads and extends the branch of a task's pull request, for the attempts that rework the pull request.
 
-Only delivered work and people's commits are on that branch; pull_requests/policy/delivery.py describes it. Once people
-have pushed there, attempts begin with their commits, and each submission contains them.
+The branch has only work that SWOOSH has delivered and commits that people have pushed; pull_requests/policy/delivery.py
+describes the branch. Once people have pushed to the branch, attempts begin with those people's commits, and each
+submission contains these commits.
 """
 
 from __future__ import annotations
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.change_id import compute_fingerprints
-from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, GitError, author_variables
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, GitError, build_author_variables
 from cluster.agents.git.merge import PLAIN_MERGE_OPTIONS
 from cluster.agents.git.plain_merge import create_plain_merge
 from cluster.agents.policy.commits.delivery_trailer import DeliveryTrailer, parse_delivery_trailer
 
 
 async def has_human_commits(branches: Branches, tip: str, base: str) -> bool:
-    """Return whether ``tip`` has commits that ``base`` lacks, and that neither an agent nor a delivery has made."""
+    """Return whether ``tip`` has commits that ``base`` lacks and that a person has made, rather than an agent or
+    SWOOSH's delivery of a pull request.
+    """
     delivered = await _find_delivered_commits(branches, tip, base)
     rows = await branches.git("rev-list", "--no-commit-header", "--format=%H %ce", tip, f"^{base}", "--")
     return any(not row.endswith(AGENT_EMAIL_SUFFIX) and row.split()[0] not in delivered for row in rows.splitlines())
 
 
 async def find_last_dependency_commit(branches: Branches, task: str, tip: str, base: str) -> str | None:
-    """Return the commit after which a task's own commits begin on its branch, or None if no work of other tasks is
-    below them.
+    """Return the last commit with work of other tasks that precedes the commits of ``task`` on its pull request
+    branch ``tip``. Return None if there is no such commit.
     """
     found = None
     for commit, trailer in reversed((await _find_delivered_commits(branches, tip, base)).items()):
@@ -34,7 +37,9 @@ async def find_last_dependency_commit(branches: Branches, task: str, tip: str, b
 
 
 async def _find_delivered_commits(branches: Branches, tip: str, base: str) -> dict[str, DeliveryTrailer]:
-    """Return the commits that are unchanged since a delivery made them, newest first, with their trailers."""
+    """Return the commits between ``base`` and ``tip`` that SWOOSH has made for a pull request and that nobody has
+    edited since. Map each commit to its delivery trailer, newest first.
+    """
     words = ("rev-list", "--topo-order", "--min-parents=1", "--max-parents=1", "--no-commit-header", "--encoding=UTF-8")
     records = await branches.git.read_entries(*words, "--format=%P %H%n%B%x00", tip, f"^{base}", "--")
     rows = (each.removeprefix("\n").partition("\n") for each in records)
@@ -48,28 +53,31 @@ async def _find_delivered_commits(branches: Branches, tip: str, base: str) -> di
 
 
 async def merge_with_pushed_commits(branches: Branches, work: str, pushed: str, delivered: str) -> str | None:
-    """Create a commit that merges the agents' ``work`` with the commits that people have added to the commit
-    ``delivered``.
+    """Create and return a commit that merges the agents' ``work`` with ``pushed``, which has the commits that people
+    have added on top of the commit ``delivered``.
 
-    Conflicts are marked in its files. Return None if git cannot merge without a checkout, as before version 2.38.
+    Conflicts are left as markers in the merge commit's files. Return None if git cannot merge without a checkout, as
+    before version 2.38.
     """
     if await branches.contains(work, pushed):
         return work
-    git = branches.git.with_variables(**author_variables(MERGER_NAME))
+    git = branches.git.with_variables(**build_author_variables(MERGER_NAME))
     common = ["-p", delivered] if await branches.fetch_if_missing(delivered) else []  # neither side need contain it
     try:
         sides = [await git("commit-tree", f"{x}^{{tree}}", "-p", x, *common, "-m", "Side") for x in (work, pushed)]
-        tree = (await git.run_test(*PLAIN_MERGE_OPTIONS, "merge-tree", "--write-tree", "--no-messages", *sides))[
-            1
-        ].split()[0]
+        tree = (
+            await git.run_yes_no_command(*PLAIN_MERGE_OPTIONS, "merge-tree", "--write-tree", "--no-messages", *sides)
+        )[1].split()[0]
     except GitError:
         return None
     return await git("commit-tree", tree, "-p", work, "-p", pushed, "-m", "Earlier work, and commits of people")
 
 
 async def commit_on_top_of_pushed(branches: Branches, submission: str, pushed: str, base: str, author: str) -> str:
-    """Create an ordinary commit on top of ``pushed``, with the files and message of a submission that was made on
-    ``base``.
+    """Create and return a commit with the files and message of ``submission``, on top of the commits ``pushed`` that
+    people have added to the pull request. ``base`` is the commit on which the submission was made.
+
+    Return ``submission`` itself if it already contains ``pushed``.
     """
     if await branches.contains(submission, pushed):
         return submission
@@ -77,14 +85,15 @@ async def commit_on_top_of_pushed(branches: Branches, submission: str, pushed: s
     parent = await create_plain_merge(branches.git, [pushed, fork], author)
     message = await branches.git("rev-list", "--no-walk", "--no-commit-header", "--format=%B", submission)
     return await branches.git(
-        "commit-tree", f"{submission}^{{tree}}", "-p", parent, send=f"{message}\n", **author_variables(author)
+        "commit-tree", f"{submission}^{{tree}}", "-p", parent, send=f"{message}\n", **build_author_variables(author)
     )
 
 
 async def find_unpushed_user_commits(branches: Branches, work: str, branch: str, pushed: list[str]) -> list[str]:
-    """Return the newest commits of ``work`` that are on the user's local ``branch``, but in none of ``pushed``.
+    """Return the newest commits in ``work`` that are on the user's local ``branch``, but are not contained in any of
+    the commits ``pushed``.
 
-    The first of ``pushed`` is the remote's branch. Agents' work that the user has merged locally does not count.
+    ``pushed[0]`` is the tip of the remote's branch. Agents' commits that the user has merged locally do not count.
     """
     local = await Branches(branches.repository).tip(branch)
     shared = await branches.find_merge_bases_outside(work, [local], pushed) if local else []

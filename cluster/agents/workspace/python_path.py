@@ -25,8 +25,9 @@ _USUAL_VENV_NAMES = (".venv", "venv", "env")
 
 
 def build_python_path_variables(checkout: Path, workspace: Path) -> dict[str, str]:
-    """Return the environment variables for Python in a workspace. Return none if it imports nothing from the
-    checkout.
+    """Return the environment variables that make Python import the project from ``workspace`` instead of ``checkout``.
+
+    Return an empty dict if Python imports nothing from the checkout.
     """
     given = [
         each
@@ -47,9 +48,9 @@ def build_python_path_variables(checkout: Path, workspace: Path) -> dict[str, st
 
 
 def _list_python_environments(checkout: Path, workspace: Path) -> list[Path]:
-    """Return the Python environments that a command may use.
+    """Return the folders of the Python environments that a command in the workspace may use.
 
-    ``.worktreeinclude`` may have copied the user's to the workspace.
+    The workspace is searched too, since ``.worktreeinclude`` may have copied the user's virtual environment there.
     """
     found = [top / name for top in (workspace, checkout) for name in _USUAL_VENV_NAMES]
     found += [Path(python).parent.parent for name in ("python3", "python") if (python := shutil.which(name))]
@@ -63,7 +64,7 @@ def _list_python_environments(checkout: Path, workspace: Path) -> list[Path]:
 def _list_editable_folders(environment: Path) -> Iterator[str]:
     """Yield the folders from which a Python environment imports its editable installations.
 
-    Other lines of text may be mixed in.
+    All lines of ``.pth`` files are yielded, so some results may not be paths.
     """
     for packages in environment.glob("lib/python*/site-packages"):
         for file in sorted(packages.glob("*.pth")):

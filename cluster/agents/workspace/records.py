@@ -1,7 +1,7 @@
-"""Records what SWOOSH must know about each workspace to save it, even after a crash.
+"""Records the data that SWOOSH needs to save the work in each workspace, even after a crash.
 
 The records are in the user's ``.git/swoosh/workspaces``, which the sandbox hides, so an agent cannot change them. A
-record is written before its workspace is created, and deleted after the workspace is.
+record is written before its workspace is created, and is deleted only after its workspace has been deleted.
 """
 
 from __future__ import annotations
@@ -45,8 +45,10 @@ class AttemptStartState:
 
 
 @dataclass(frozen=True, slots=True)
-class SubmissionRecord:
-    """Records the ``commit`` of a submission, and the head, snapshot and tree that were saved for it."""
+class WorkspaceSubmissionRecord:
+    """Records the ``commit`` that was submitted from a workspace, and the ``head``, ``snapshot`` and ``tree`` of
+    the saved work from which that commit was made.
+    """
 
     commit: str
     head: str
@@ -73,7 +75,7 @@ class WorkspaceRecord:
     agent: str | None
     author: str
     start: AttemptStartState | None = None
-    submitted: SubmissionRecord | None = None
+    submitted: WorkspaceSubmissionRecord | None = None
 
     @property
     def folder(self) -> Path:
@@ -82,18 +84,20 @@ class WorkspaceRecord:
 
     @property
     def task(self) -> str | None:
-        """Return the task of the workspace's attempt, or None until that has started."""
+        """Return the id of the task that is worked on in the workspace, or None if no attempt has started there."""
         return self.start.task if self.start else None
 
     @property
     def scratch(self) -> Path:
-        """Return the folder beside the workspace for files that are never saved."""
+        """Return the workspace's scratch folder, which lies beside the workspace and holds temporary files that are
+        never saved.
+        """
         return Path(f"{self.path}.scratch")
 
     @property
     def pin_refs(self) -> tuple[str, str]:
-        """Return the refs in the user's repository that keep the workspace's base and resumed work from being
-        pruned.
+        """Return the two refs in the user's repository that keep git from pruning the workspace's base commit and
+        the earlier work that the workspace has resumed.
         """
         prefix = f"refs/swoosh/workspaces/{_hash_workspace_path(self.folder)}"
         return f"{prefix}/base", f"{prefix}/resumed"
@@ -106,7 +110,10 @@ class WorkspaceRecordStore:
         self._git_folder, self.folder = home.git_folder, home.folder / "workspaces"
 
     def lock_file_path(self, workspace: Path) -> Path:
-        """Return the file that the owner of a workspace without an agent keeps locked."""
+        """Return the path of the lock file for a workspace that has no agent.
+
+        The process that uses the workspace keeps this file locked.
+        """
         return self._record_path(workspace, ".lock")
 
     def write(self, record: WorkspaceRecord) -> None:
@@ -121,39 +128,40 @@ class WorkspaceRecordStore:
             draft.unlink(missing_ok=True)
 
     def has_record(self, workspace: Path) -> bool:
-        """Return whether there is a record of this folder."""
-        return self.is_live(workspace) or self._record_path(workspace, _REMOVING).exists()
+        """Return whether the folder ``workspace`` has a record, even if the workspace is being removed."""
+        return self.has_live_record(workspace) or self._record_path(workspace, _REMOVING).exists()
 
-    def is_live(self, workspace: Path) -> bool:
-        """Return whether there is a record of this folder, and its removal has not begun."""
+    def has_live_record(self, workspace: Path) -> bool:
+        """Return whether the folder ``workspace`` has a record, and the removal of the workspace has not begun."""
         return self._record_path(workspace, _LIVE).exists()
 
     def begin_removal(self, workspace: Path) -> None:
-        """Mark the workspace as being removed, so that missing files no longer count as its agent's changes.
+        """Mark the workspace as being removed, so that its missing files are not mistaken for deletions by its agent.
 
-        This works on a full disk.
+        This only renames the record's file, and so works on a full disk.
         """
         with suppress(FileNotFoundError):
             self._record_path(workspace, _LIVE).replace(self._record_path(workspace, _REMOVING))
 
     def end_removal(self, workspace: Path) -> None:
-        """Delete the record."""
+        """Delete the record of ``workspace`` once the workspace has been removed."""
         self._record_path(workspace, _REMOVING).unlink(missing_ok=True)
 
     def __iter__(self) -> Iterator[WorkspaceRecord]:
-        """Yield all records. Skip a damaged one, so that its workspace is never deleted.
+        """Yield all workspace records. Skip a damaged record, so that its workspace is never deleted.
 
-        Also skip one that came with a copy of the repository: its workspace belongs to the original, and may be in use.
+        Also skip a record that was copied along with the repository's folder: its workspace belongs to the original
+        repository, and may be in use.
         """
         for path in sorted([*self.folder.glob(f"*{_LIVE}"), *self.folder.glob(f"*{_REMOVING}")]):
             try:
                 record = msgspec.convert(json.loads(path.read_bytes()), WorkspaceRecord)
             except (OSError, ValueError):
                 continue
-            if record.git_folder == str(self._git_folder) or not self._belongs_to_original(record, path):
+            if record.git_folder == str(self._git_folder) or not self._belongs_to_original_repository(record, path):
                 yield record
 
-    def _belongs_to_original(self, record: WorkspaceRecord, path: Path) -> bool:
+    def _belongs_to_original_repository(self, record: WorkspaceRecord, path: Path) -> bool:
         original = Path(record.git_folder) / path.relative_to(self._git_folder)
         return original.exists() and not original.parent.samefile(self.folder)
 

@@ -26,7 +26,7 @@ from cluster.agents.interfaces import (
     Submission,
     SubmissionDiff,
 )
-from cluster.agents.names import try_lock_name
+from cluster.agents.names import try_lock_agent_name
 from cluster.agents.policy.merging.target import format_missing_merge_question, list_start_branches
 from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
@@ -48,7 +48,10 @@ DIFF_BYTES_MAX = 4 << 20
 
 
 class GitRepository:
-    """Implements ``Repository``, where the methods are described."""
+    """Gives the drivers access to the user's repository, using real git.
+
+    The interface ``Repository`` documents the methods.
+    """
 
     def __init__(self, workspaces: WorkspaceFactory) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
@@ -56,8 +59,9 @@ class GitRepository:
         self._git, self._discarded = Git(self._home.top), DiscardedTips(self._branches)
 
     async def find_start_commit(self, rules: TaskRules) -> str:
-        """Return the commit on which new work begins: the tip of the target, else of the base branch, else the
-        user's HEAD.
+        """Return the commit on which new work begins.
+
+        This is the tip of the target branch if it exists, else the tip of the base branch, else the user's HEAD.
         """
         names = list_start_branches(rules)
         return await self._choose_start_commit(await self._branches.tips(*names) if names else {}, rules)
@@ -93,16 +97,21 @@ class GitRepository:
             earlier = await choose_earlier_pull_request_work(
                 self._branches, task, work, base, discarded, history, rules.base
             )
-        return await self._workspaces.open_attempt(agent, task, number, base, earlier, rules)
+        return await self._workspaces.create_attempt_workspace(agent, task, number, base, earlier, rules)
 
     async def open_review(self, agent: AgentIdentity, task: str, commit: str | None, rules: TaskRules) -> GitWorkspace:
-        """Create a workspace with the files of ``commit``, or else of the target."""
+        """Create a workspace for a review, with the files of ``commit``.
+
+        If ``commit`` is None, use the commit on which new work begins, which is usually the tip of the target branch.
+        """
         if commit:
             await self._ensure_commit_present(commit, *task_branch_patterns(task))
         return await self._workspaces.open_review(agent, task, commit or await self.find_start_commit(rules), rules)
 
     async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
-        """Return a commit of the user's repository as saved work, as if it had come from a workspace."""
+        """Wrap the commit ``revision`` of the user's repository as ``SavedWork``, so that it can be submitted like
+        work from a workspace.
+        """
         commit = await self._git.resolve(f"{revision}^{{commit}}")
         if commit is None:
             raise RepositoryError(
@@ -124,10 +133,10 @@ class GitRepository:
         pushed: str | None = None,
         body: str = "",
     ) -> Submission | GateRefusal:
-        """Inspect saved work, and build the submission.
+        """Run the submission gate on saved work, and return the submission or the reasons for refusing the work.
 
-        Look for discarded and unpushed work first: if the gate squashed it all into one commit, no merger could
-        recognize it.
+        First refuse work that contains commits which were discarded from the target branch, or which the user has not
+        pushed. Once the gate has squashed the work into one commit, no merger could recognize those commits.
         """
         if back := await self._discarded.find_reintroduced_commits(saved.head, saved.base, rules.base):
             reason = (
@@ -159,7 +168,9 @@ class GitRepository:
         rework: bool = False,
         protected: Sequence[str] = ALL_PATHS_PATTERNS,
     ) -> str | None:
-        """Put the submission, or else the snapshot, on a branch. Put each stray commit on a separate branch."""
+        """Put the submission on a branch, or the snapshot of the ``saved`` work if there is no submission, and
+        return the branch's name. Put each commit of ``saved.strays`` on a separate branch.
+        """
         commit, scan = submission.commit if submission else saved.snapshot, PushScanOptions(protected, [saved.base])
         strays = [await self._publish_stray_commit(task, stray, scan) for stray in saved.strays]
         if not submission and not saved.changed:
@@ -184,7 +195,9 @@ class GitRepository:
         return branch
 
     async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
-        """Put a submission that has waited for its push on the task's branch."""
+        """Push a submitted ``commit`` that could not be pushed earlier to the task's branch, and return the
+        branch's name. Return None if there is no remote, or if this repository lacks the commit.
+        """
         if not (self._home.remote and await self._branches.has_commit(commit)):
             return None
         work, _ = await UnpushedWork(self._branches, task).read()
@@ -193,7 +206,7 @@ class GitRepository:
 
     @property
     def machine(self) -> str:
-        """Return the host name and the repository's folder."""
+        """Return a label for this machine and repository, in the form ``HOST:FOLDER``."""
         return replace_unprintable(f"{platform.node()}:{self._home.top}")
 
     async def _publish_on_task_branch(
@@ -207,9 +220,10 @@ class GitRepository:
         return branch
 
     async def _publish_stray_commit(self, task: str, commit: str, scan: PushScanOptions) -> str | None:
-        """Publish a stray commit, and return its branch.
+        """Put a ``commit`` that lies outside the task's main work on a separate branch, and return the branch's name.
 
-        Return None if it stays on this machine, since it must not hold up the other work.
+        If the push fails, store the commit on this machine and return None, since the failure must not hold up the
+        other work.
         """
         try:
             return await self._branches.publish_on_kept_branch(task, commit, scan)
@@ -218,10 +232,11 @@ class GitRepository:
             return None
 
     async def _add_unpushed_work(self, task: str, work: dict[str, str], own: str, base: str) -> dict[str, str]:
-        """Add the work that only this machine has to the ``work`` on a task's branches.
+        """Return ``work``, which maps a task's branches to their commits, extended by the work on the task that this
+        machine has not pushed.
 
-        The work that the task's owner has left here replaces the branch ``own``, unless the task has moved on without
-        it.
+        Unpushed work of the task's owner replaces the commit of the branch ``own``, unless the task has moved on
+        without that work.
         """
         left, others = await UnpushedWork(self._branches, task).read() if self._home.remote else (None, {})
         if left is None:
@@ -253,8 +268,10 @@ class GitRepository:
         )
 
     async def recover(self, agents: Sequence[AgentIdentity]) -> list[str]:
-        """Save, publish and delete the workspaces that these agents, and any that no longer run, have left behind."""
-        left, own = await self._workspaces.remove_abandoned(), {agent.name for agent in agents}
+        """Save, publish and delete the workspaces that were left behind by ``agents``, or by other agents that no
+        longer run. Return a message for each workspace that could not be removed.
+        """
+        left, own = await self._workspaces.remove_abandoned_workspaces(), {agent.name for agent in agents}
         for found in self._list_agent_workspaces():
             with self._lock_agent_if_idle(found.agent, own) as is_abandoned:
                 try:
@@ -265,7 +282,9 @@ class GitRepository:
         return left
 
     def shortage(self) -> str | None:
-        """Return why no attempt should start now, if disk space or memory is low."""
+        """Return a message that says why no attempt should start now, if disk space is low or no folder for
+        workspaces can be written. Otherwise return None.
+        """
         try:
             return resources.describe_disk_shortage([self._workspaces.root, self._home.git_folder])
         except RepositoryError as error:
@@ -281,8 +300,10 @@ class GitRepository:
         return commit
 
     async def _find_unpushed_user_commits(self, saved: SavedWork, rules: TaskRules, pushed: str | None) -> list[str]:
-        """Return the user's unpushed commits in the work, unless they are the work itself: a person may submit
-        their own commit.
+        """Return the commits in the ``saved`` work that the user has made and not pushed.
+
+        Leave out the work's head if it was adopted from the user's repository, since a person may submit their own
+        commit.
         """
         if saved.head == saved.base:
             return []
@@ -294,7 +315,10 @@ class GitRepository:
         return [each for each in found if not (is_adopted and each == saved.head)]
 
     async def _ensure_commit_present(self, commit: str, *branches: str) -> None:
-        """Make sure that a commit is in this repository. If it is not, fetch these branches of the remote."""
+        """Make sure that ``commit`` is in this repository, and fetch ``branches`` from the remote if it is missing.
+
+        Raise ``RepositoryError`` if the commit is still missing.
+        """
         wanted = f"{commit}^{{commit}}"
         if await self._git.resolve(wanted):
             return
@@ -315,7 +339,9 @@ class GitRepository:
                 return text + ("\n[The rest of the diff is cut off.]\n" if diff.read(1) else "")
 
     async def _delete_superseded_branches(self, task: str, snapshot: str, spared: str) -> None:
-        """Delete the kept branches that a submitted snapshot contains. Its own ref keeps their commits."""
+        """Delete the task's branches under ``swoosh/kept/`` whose commits are contained in the submitted
+        ``snapshot``, except for the branch ``spared``. The snapshot's own ref keeps those commits reachable.
+        """
         with suppress(GitError):  # the remote may allow nobody to delete branches
             for branch, commit in (await self._branches.tips(task_branch_patterns(task)[1])).items():
                 if branch != spared and await self._branches.contains(snapshot, commit):
@@ -328,8 +354,11 @@ class GitRepository:
 
     @contextmanager
     def _lock_agent_if_idle(self, agent: str | None, own: set[str]) -> Iterator[bool]:
-        """Yield whether no program of this agent can be running. If so, keep any from starting during the block."""
-        lock = None if agent is None or agent in own else try_lock_name(self._home.folder / "agents", agent)
+        """Yield True if ``agent`` is among the caller's agents ``own``, or if no other process runs that agent.
+
+        In the second case, hold the agent's lock during the block, so that no process starts the agent.
+        """
+        lock = None if agent is None or agent in own else try_lock_agent_name(self._home.folder / "agents", agent)
         try:
             yield agent in own or lock is not None
         finally:
@@ -343,12 +372,14 @@ class GitRepository:
                 return
             found = now[0]
         await self._rescue_work(found)
-        await (found if isinstance(found, OldWorktree) else await self._workspaces.open_existing(found)).remove()
+        await (
+            found if isinstance(found, OldWorktree) else await self._workspaces.open_existing_workspace(found)
+        ).remove()
 
     async def _save_other_workspaces(self, task: str) -> None:
-        """Publish the work on a task from this machine's other workspaces.
+        """Publish the work on ``task`` that other workspaces on this machine contain.
 
-        Skip one that cannot be read, so that it blocks no new attempt.
+        Skip a workspace that cannot be read, so that it does not block a new attempt.
         """
         for found in self._list_agent_workspaces():
             if found.task == task:
@@ -360,13 +391,15 @@ class GitRepository:
                     continue
 
     async def _rescue_work(self, found: WorkspaceRecord | OldWorktree) -> None:
-        """Put the work in a workspace on kept branches, unless it has been published before."""
+        """Save the work in the workspace ``found`` and put it on branches under ``swoosh/kept/``, unless that work
+        has been published before.
+        """
         if isinstance(found, OldWorktree):
             for commit in await found.collect_work_commits():
                 await self._git("update-ref", format_saved_ref(found.task, commit), commit)
                 await self._publish_stray_commit(found.task, commit, PushScanOptions(ALL_PATHS_PATTERNS))
-        elif found.task and self._workspaces.records.is_live(found.folder):
-            saved = await (await self._workspaces.open_existing(found)).save()
+        elif found.task and self._workspaces.records.has_live_record(found.folder):
+            saved = await (await self._workspaces.open_existing_workspace(found)).save()
             if await self._git.resolve(_format_published_ref(found.task, saved.snapshot)):
                 saved = replace(saved, changed=False)
             with suppress(NotPushed):  # it is kept on this machine
@@ -374,7 +407,8 @@ class GitRepository:
 
 
 def _format_published_ref(task: str, snapshot: str) -> str:
-    """Return the ref that marks a snapshot as no longer needing a branch: it has had one, or a submission was made
-    from it.
+    """Return the name of the ref that marks ``snapshot`` as published, so that it is not put on a branch again.
+
+    A snapshot counts as published once it has been on a branch, or a submission was made from it.
     """
     return f"refs/swoosh/published/{task}/{snapshot}"

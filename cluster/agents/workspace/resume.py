@@ -1,10 +1,11 @@
 """Chooses the earlier work on a task, and puts it into a new workspace as uncommitted changes.
 
-HEAD stays at the base. So the commits of an attempt never have a snapshot as an ancestor, and hooks and the gate see
-the earlier work again as part of the new change.
+HEAD stays at the base commit. So the commits of an attempt never have a snapshot as an ancestor, and hooks and the
+submission gate see the earlier work again as part of the new change.
 
-Work that the user has discarded from the target, or dropped from their branch, never comes back this way. Of an attempt
-that began on such work, only its own changes are taken. A task whose merge was discarded or reverted begins afresh.
+Resuming never brings back work that the user has discarded from the target branch, or dropped from their own branch. If
+an attempt began on such work, only the attempt's own changes are resumed. A task whose merge was discarded or reverted
+begins afresh.
 """
 
 from __future__ import annotations
@@ -37,18 +38,20 @@ _FIND_MERGER_COMMIT_ARGUMENTS = (
     "--max-count=1",
 )
 _CONFLICT_END_PATTERN = "^>{3,} [0-9a-f]{40}"
-"""Matches the last line of a conflict, after a merge of a commit that was named in full.
+"""Matches the closing conflict marker that git writes when the merged commit was named by its full hash.
 
-An attribute may set the marker's length.
+The marker's length may vary, since a git attribute can set it.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class EarlierWork:
-    """Holds the commit from which to resume a task, and the branches with work that it does not contain.
+    """Holds the ``commit`` from which to resume a task, and in ``others`` the branches with work that this commit does
+    not contain.
 
-    ``lost`` are commits of the target on which that work began, and which the target no longer has. ``pushed`` is as in
-    ``ResumedWork``. With ``since``, the work is only the difference to that commit, which has the task's dependencies.
+    ``lost`` lists the commits on which the earlier work began, and which the target branch no longer has. ``pushed`` is
+    the head of the pull request's branch if people have pushed to it. If ``since`` is set, it is a commit with the
+    task's dependencies, and the work is only the difference from ``since`` to ``commit``.
     """
 
     commit: str
@@ -66,11 +69,12 @@ async def choose_earlier_work(
     discarded: Sequence[str] = (),
     bases: Sequence[str] = (),
 ) -> EarlierWork | None:
-    """Choose the newest work among ``tips``, {branch: commit}, that neither ``base`` nor a ``discarded`` tip contains.
+    """Choose the earlier work from which to resume ``task``, or return None if there is no such work.
 
-    That is the task's own branch, or a kept branch that continues it. Without an own branch, snapshots take precedence
-    over other commits, which may be a stash or an experiment, and work that is older than a merge of the task does not
-    count. ``bases`` are commits on which the work may have begun.
+    ``tips`` maps branches to commits. Choose the newest of these commits that neither ``base`` nor a ``discarded`` tip
+    contains. Normally that is the tip of the task's own branch, or of a kept branch that continues it. If the task has
+    no branch of its own, snapshots take precedence over other commits, which may be a stash or an experiment, and work
+    that is older than a merge of the task does not count. ``bases`` are commits on which the work may have begun.
     """
     git, targets = branches.git, (base, *discarded)
     tips = await branches.find_unmerged_tips(tips, targets)
@@ -107,9 +111,11 @@ async def choose_earlier_pull_request_work(
     history: ForgeHistory,
     base_branch: str,
 ) -> EarlierWork | None:
-    """Choose the work to resume for a task that goes into a pull request, as ``choose_earlier_work`` does.
+    """Choose the earlier work to resume for a task that is delivered as a pull request, as ``choose_earlier_work`` does
+    for other tasks.
 
-    Include what people have pushed to that pull request, and nothing that the user has not pushed to ``base_branch``.
+    Include the commits that people have pushed to the pull request. Leave out the user's local commits on
+    ``base_branch`` that are not pushed.
     """
     own, work, pushed, both = task_branch(task), dict(tips), None, None
     head, rework = tips.get(own), tips.get(rework_branch(task))
@@ -140,9 +146,9 @@ async def choose_earlier_pull_request_work(
 
 
 async def _was_task_merged_after(git: Git, task: str, commit: str, targets: Sequence[str]) -> bool:
-    """Return whether the task was merged after this work was made.
+    """Return whether ``task`` was merged into one of ``targets`` after ``commit`` was made.
 
-    If so, the work is a leftover of a merge that was undone.
+    If so, the commit is a leftover of a merge that was undone, and is not resumed.
     """
     seconds = await git("rev-list", "--no-walk", "--no-commit-header", "--format=%ct", commit)
     trailer = "--grep=^Task: " + task.replace(".", r"\.") + "$"
@@ -154,9 +160,10 @@ async def _was_task_merged_after(git: Git, task: str, commit: str, targets: Sequ
 async def _find_lost_target_commits(
     branches: Branches, work: str, base: str, discarded: Sequence[str]
 ) -> tuple[str, ...]:
-    """Return the target's former commits on which the work began.
+    """Return the commits on which ``work`` began, and which were on the target branch but are not in ``base``.
 
-    Count a merger's commit too, since this machine may lack the discarded tip.
+    Besides the ``discarded`` tips, consider the merger's merge commits in the work's history, since this machine may
+    lack a discarded tip.
     """
     git = branches.git
     work = await _find_commit_below_snapshots(git, work)
@@ -165,17 +172,22 @@ async def _find_lost_target_commits(
 
 
 async def _find_commit_below_snapshots(git: Git, work: str) -> str:
-    """Return the commit on which a snapshot's files are based. Return any other commit unchanged."""
+    """Return the nearest first-parent ancestor of the snapshot commit ``work`` that is not a snapshot.
+
+    Return ``work`` itself if it is not a snapshot.
+    """
     while snapshot := await git("rev-list", "--no-walk", "--min-parents=1", f"--grep=^{SNAPSHOT_TRAILER}:", work):
         work = f"{snapshot}^"
     return work
 
 
 async def _build_commit_to_merge(git: Git, earlier: EarlierWork) -> str:
-    """Return a commit with the files of the earlier work, and only the history on which they are based.
+    """Return a commit that has the files of the ``earlier`` work, and as its history only the commits on which those
+    files are based.
 
-    A snapshot also has the work that it resumed as a parent, and with it any discarded commits below that. If those
-    have come back to the target, git would conclude that the snapshot has undone them.
+    A snapshot commit cannot be merged directly. Its parents include the work that its attempt resumed, whose history
+    may have discarded commits. If those commits have come back to the target branch, git would conclude that the
+    snapshot has undone them.
     """
     work = earlier.commit
     below = earlier.since or await _find_commit_below_snapshots(git, work)
@@ -183,9 +195,11 @@ async def _build_commit_to_merge(git: Git, earlier: EarlierWork) -> str:
 
 
 async def _merge_earlier_changes(git: Git, work: str, lost: Sequence[str]) -> UnmergedFiles:
-    """Merge the changes of the earlier work, and not those of the ``lost`` commits below it.
+    """Merge the changes of the earlier ``work`` into the checkout, without the changes of the ``lost`` commits in its
+    history. Return the files with conflicts.
 
-    For that, HEAD is for a moment a commit with the same files that has the lost commits as parents.
+    To leave those changes out, HEAD is moved during the merge to a commit that has the same files, and has the lost
+    commits as parents.
     """
     options = ("--squash", "--ff", "--allow-unrelated-histories")
     if not lost:
@@ -233,9 +247,11 @@ async def resume_earlier_work(git: Git, earlier: EarlierWork) -> ResumedWork:
 
 
 async def _rename_to_other_version(git: Git, name: str, original: str) -> None:
-    """Rename a file that git has moved to ``FILE~HEAD`` because one side has a folder or a link.
+    """Rename the file ``name`` to ``original`` plus ``OTHER_VERSION_SUFFIX``, which the submission gate recognizes as
+    an unresolved conflict.
 
-    The gate would not notice git's name.
+    Git moves a file to a name such as ``FILE~HEAD`` if the other side of a merge has a folder or a link at its path.
+    The gate would not notice that name.
     """
     (git.folder / name).replace(git.folder / f"{original}{OTHER_VERSION_SUFFIX}")
     await git("update-index", "--force-remove", "--", name)

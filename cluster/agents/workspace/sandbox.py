@@ -1,4 +1,5 @@
-"""Runs commands inside bubblewrap, so that they cannot change the user's things or read other keys.
+"""Runs commands inside bubblewrap, so that they cannot change the user's checkout or git settings, or read keys that
+are not their own.
 
 A sandbox is a list of mounts over the machine's own file system. It shares the network, and is no defence against a
 program that asks a service outside, such as Docker or systemd, to act for it. See docs/reference/sandbox.md.
@@ -15,14 +16,14 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
 
-from cluster.agents.credentials import CREDENTIALS
+from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
-from cluster.agents.home import OUTSIDE_KEYS, Home, Membership, config_folder, list_registered_folders
+from cluster.agents.home import OUTSIDE_KEYS_FOLDER, Home, Membership, config_folder, list_registered_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
 from cluster.agents.policy.text import sanitize_tail
 from cluster.agents.workspace import hidden_tokens
-from cluster.agents.workspace.location import IN_CHECKOUT_FOLDER_NAME, TEMPORARY_FOLDERS, list_workspace_roots
+from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER, TEMPORARY_FOLDERS, list_workspace_roots
 from cluster.agents.workspace.private import find_hooks_folder
 from cluster.agents.workspace.python_path import PYTHON_STARTUP_FOLDER
 from cluster.agents.workspace.records import WorkspaceRecord, WorkspaceRecordStore
@@ -32,9 +33,12 @@ from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget
 from swoosh.hashing import compute_hex_digest
 
 FORGE_CREDENTIAL_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
-"""A strict sandbox removes these variables from the environment."""
-_CREDENTIALS_IN_HOME = (".ssh", ".git-credentials", ".netrc", ".git-credential-cache", ".cache/git/credential")
-_CREDENTIAL_VARIABLES = ("XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
+"""Lists the environment variables that give access to a forge.
+
+A strict sandbox removes them from a command's environment.
+"""
+_CREDENTIAL_PATHS_IN_HOME = (".ssh", ".git-credentials", ".netrc", ".git-credential-cache", ".cache/git/credential")
+_CREDENTIAL_SOCKET_VARIABLES = ("XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
 _SUBMODULE_CONFIG_GLOBS = ("modules/*/config", "modules/*/*/config", "modules/*/*/*/config")
 _BROWSER_PROFILES_IN_HOME = (".mozilla", ".librewolf", ".zen", ".local/share/epiphany", ".local/share/qutebrowser")
 _BROWSER_PROFILES_IN_CONFIG = (
@@ -53,20 +57,23 @@ _NO_SANDBOX_WARNING = "Agents and checks can then change your checkout and your 
 
 
 class MountAccess(Enum):
-    """Says what a command can do with a path and everything below it.
+    """Says what a sandboxed command can do with a path and everything below it.
 
-    If a path has several of these, the last in this list wins.
+    If several kinds of access apply to the same path, the kind that is defined last in this class wins.
     """
 
     PRIVATE = auto()
-    """The command gets its own empty folder at this path."""
+    """The sandboxed command gets its own empty folder at the path."""
     WRITE = auto()
     READ = auto()
     HIDDEN = auto()
 
 
 def default_sandbox_mode(*, has_adapter: bool, allows_commands: bool) -> SandboxMode:
-    """Return the sandbox mode to use without ``--sandbox``. A plain command has no adapter."""
+    """Return the sandbox mode to use if the user has not given ``--sandbox``.
+
+    ``has_adapter`` is True for a known coding agent, and False for a plain command.
+    """
     if allows_commands:
         return SandboxMode.STRICT
     return SandboxMode.PROTECT if has_adapter else SandboxMode.OFF
@@ -75,12 +82,12 @@ def default_sandbox_mode(*, has_adapter: bool, allows_commands: bool) -> Sandbox
 async def choose_sandbox_mode(
     wanted: SandboxMode | None, default: SandboxMode, say: Callable[[str], None]
 ) -> SandboxMode:
-    """Return the ``wanted`` mode, or else the default.
+    """Return the sandbox mode ``wanted``, or ``default`` if ``wanted`` is None.
 
-    If the default is unavailable, warn through ``say``, and return OFF.
+    If the default mode is used but this machine cannot run a sandbox, warn through ``say``, and return OFF.
 
     Raises:
-        RepositoryError: the wanted mode is unavailable, or the default is STRICT and is unavailable.
+        RepositoryError: The machine cannot run a sandbox, and one was explicitly wanted or the default is STRICT.
     """
     mode = wanted or default
     if mode is SandboxMode.OFF or (why := await _diagnose_bubblewrap()) is None:
@@ -113,10 +120,11 @@ def wrap_without_mounts(words: Sequence[str]) -> tuple[str, ...]:
 
 
 def _build_bubblewrap_prefix(options: Sequence[str]) -> tuple[str, ...]:
-    """Return the words that go before a command to run it in bubblewrap.
+    """Return the arguments that go before a command to run it in bubblewrap.
 
-    Bubblewrap would die of a SIGTERM to the process group, and take the command with it at once. So it ignores the
-    signal, and the command gets it. Root becomes an ordinary user, or Codex could not start its own bubblewrap.
+    Bubblewrap is made to ignore SIGTERM and SIGINT, while the command still receives them. Otherwise a signal to the
+    process group would end bubblewrap, which would kill the command at once. The root user is mapped to an ordinary
+    user, because Codex could not otherwise start its own bubblewrap.
     """
     user = (
         ("--unshare-user", "--uid", _UNPRIVILEGED_USER_ID, "--gid", _UNPRIVILEGED_USER_ID) if os.geteuid() == 0 else ()
@@ -131,9 +139,10 @@ def _build_bubblewrap_prefix(options: Sequence[str]) -> tuple[str, ...]:
 
 
 def _resolve_program_path(program: str) -> str:
-    """Return the program's full path.
+    """Return the absolute path of ``program``, according to SWOOSH's own PATH.
 
-    A command's PATH may begin with a folder that agents can write, such as .venv/bin.
+    A bare name would be unsafe, since the PATH of a sandboxed command may begin with a folder that agents can write,
+    such as .venv/bin.
     """
     return os.path.abspath(shutil.which(program) or f"/usr/bin/{program}")
 
@@ -142,7 +151,8 @@ def _resolve_program_path(program: str) -> str:
 class Sandbox:
     """Builds the sandbox around one workspace of the repository ``source``.
 
-    With ``downloads``, it is for SWOOSH's own git commands in a new workspace, which may need the user's credentials.
+    If ``downloads`` is set, the sandbox is for SWOOSH's own git commands in a new workspace, which may need the user's
+    credentials to download files.
     """
 
     mode: SandboxMode
@@ -184,9 +194,9 @@ class Sandbox:
     def _list_mounts(
         self, programs: Sequence[str], writable: Sequence[Path], also_hidden: Sequence[Path]
     ) -> list[tuple[Path, MountAccess]]:
-        """Return the existing paths to mount, with their access.
+        """Return the existing paths to mount in the sandbox, each with its kind of access.
 
-        Outer ones come first, since a mount covers all earlier ones below it.
+        Parent folders come before the paths inside them, since a mount covers all earlier mounts below it.
         """
         source, is_strict = self.source, self.mode is SandboxMode.STRICT
         credentials = _list_credential_paths() if is_strict else () if self.downloads else _list_forge_token_paths()
@@ -228,20 +238,22 @@ class Sandbox:
         )
 
     def _write_sanitized_git_settings(self) -> Iterator[tuple[Path, Path]]:
-        """Yield each git settings file that has credentials, and a copy without them, while a forge is in use."""
-        if self.downloads or not CREDENTIALS.is_guarding:
+        """Write a copy without credentials of each git settings file that has credentials, and yield the original's
+        path and the copy's path. Yield nothing unless a forge is in use.
+        """
+        if self.downloads or not FORGE_CREDENTIALS.is_guarding:
             return
         files = [each.file for each in self.source.settings if each.file]
         files += [file for pattern in _SUBMODULE_CONFIG_GLOBS for file in self.source.git_folder.glob(pattern)]
         for file in _resolve_existing_paths(*dict.fromkeys(files)):
-            if (text := hidden_tokens.read_without_credentials(file)) is not None:
+            if (text := hidden_tokens.read_settings_without_credentials(file)) is not None:
                 yield (
                     file,
                     self._write_mount_file(f"settings-{compute_hex_digest('folder', os.fsencode(file))[:16]}", text),
                 )
 
     def _list_key_paths(self) -> Iterator[Path]:
-        """Yield every path at which SWOOSH knows of keys."""
+        """Yield every known file and folder that holds SWOOSH's private keys, so that the sandbox can hide them."""
         folders = [self.home.folder, *list_registered_folders()]
         yield from (*folders, config_folder())
         for file in (*config_folder().glob("*.toml"), *(folder / self.home.cluster_file.name for folder in folders)):
@@ -249,22 +261,20 @@ class Sandbox:
                 if (key := Membership.read(file).key) and not _is_below_any(Path(key), [*folders, config_folder()]):
                     yield from _list_secrets_near_key(Path(key))
         for folder in folders:
-            for link in _resolve_existing_paths(*folder.glob(f"{OUTSIDE_KEYS}/*")):
+            for link in _resolve_existing_paths(*folder.glob(f"{OUTSIDE_KEYS_FOLDER}/*")):
                 yield from _list_secrets_near_key(link)
 
     def _list_workspace_folders(self) -> Iterator[Path]:
         """Yield the folders that may contain workspaces."""
         yield from list_workspace_roots()
         yield from (each.folder.parent.parent for each in (self.record, *WorkspaceRecordStore(self.home)))
-        yield from (checkout / IN_CHECKOUT_FOLDER_NAME for checkout in self.source.list_checkouts())
+        yield from (checkout / IN_CHECKOUT_WORKSPACES_FOLDER for checkout in self.source.list_checkouts())
 
     def _ensure_git_settings_files(self) -> Iterator[Path]:
-        """Yield the files from which git reads its settings.
+        """Yield the files from which git reads its settings, so that the sandbox can make them read-only.
 
-        Create missing ones, since only existing files can be made read-only.
-
-        ``~/.gitconfig`` is not created beside ``~/.config/git/config``, because `git config --global` would then stop
-        using the latter.
+        Create missing files, since only existing files can be made read-only. Do not create ``~/.gitconfig`` if
+        ``~/.config/git/config`` exists, because `git config --global` would then stop using the existing file.
         """
         folder, file = config_folder().with_name("git"), Path.home() / ".gitconfig"
         named = [Path(each) for each in [os.environ.get("GIT_CONFIG_GLOBAL")] if each]
@@ -277,17 +287,18 @@ class Sandbox:
         yield from (folder, *(each for each in dict.fromkeys(files) if each.is_file()))
 
     def _write_passwd_file(self) -> Path:
-        """Write a passwd file in which root has the user id that it gets inside the sandbox.
+        """Write a passwd file in which root has the user id that root gets inside the sandbox, and return the file's
+        path.
 
-        SSH and Node.js fail without an entry.
+        SSH and Node.js fail if the current user id has no passwd entry.
         """
         entry = f"root:x:{_UNPRIVILEGED_USER_ID}:{_UNPRIVILEGED_USER_ID}:root:{Path('~root').expanduser()}:/bin/sh\n"
         return self._write_mount_file("passwd", entry + Path("/etc/passwd").read_text())
 
     def _write_mount_file(self, name: str, text: str) -> Path:
-        """Write a file to mount, and return its path.
+        """Write ``text`` to a file that will be mounted into the sandbox, and return the file's path.
 
-        Write it in place, because a file cannot be mounted while it is being replaced.
+        The file is overwritten in place, because a file cannot be mounted while it is being replaced.
         """
         path = WorkspaceRecordStore(self.home).folder / name
         if not path.exists() or path.read_bytes() != os.fsencode(text):
@@ -296,11 +307,10 @@ class Sandbox:
 
 
 def _list_secrets_near_key(path: Path) -> Iterator[Path]:
-    """Yield a key file, and all secrets of the cluster directory that contains it.
+    """Yield the paths to hide for the key file ``path``: the file itself, and all secrets of the cluster directory that
+    contains it. ``path`` may also be a cluster directory.
 
-    ``path`` may also be such a directory.
-
-    The directory itself stays visible, since the user may keep other things in it.
+    The directory itself is not yielded, since the user may keep other files in it.
     """
     directory = path
     if not path.is_dir():
@@ -311,8 +321,9 @@ def _list_secrets_near_key(path: Path) -> Iterator[Path]:
 
 
 def _list_browser_profiles() -> Iterator[Path]:
-    """Yield the folders where common browsers keep the data that pages store. That includes the token of SWOOSH's
-    page.
+    """Yield the profile folders of common browsers.
+
+    The sandbox hides them, because the site data in them includes the access token of SWOOSH's web page.
     """
     yield from (Path.home() / name for name in (*_BROWSER_PROFILES_IN_HOME, *_PACKAGED_BROWSER_PROFILES))
     yield from (config_folder().parent / name for name in _BROWSER_PROFILES_IN_CONFIG)
@@ -323,21 +334,21 @@ def _list_credential_paths() -> Iterator[Path]:
     rings.
     """
     yield from (
-        *CREDENTIALS.files,
+        *FORGE_CREDENTIALS.files,
         *_list_forge_login_paths(),
         *_list_git_login_paths(),
-        *_read_paths_from_variables(_CREDENTIAL_VARIABLES),
+        *_read_paths_from_variables(_CREDENTIAL_SOCKET_VARIABLES),
     )
 
 
 def _list_forge_token_paths() -> Iterator[Path]:
-    """Yield the paths that may contain the token of a forge in use.
+    """Yield the paths that may contain the token of a forge that is in use, so that the sandbox can hide them.
 
-    Git's other files stay visible, since builds may need their logins.
+    Leave out git's credential files that contain no such token, since builds may need the logins in those files.
     """
-    yield from CREDENTIALS.files
-    if CREDENTIALS.is_guarding:
-        yield from (*_list_forge_login_paths(), *filter(hidden_tokens.has_token, _list_git_login_paths()))
+    yield from FORGE_CREDENTIALS.files
+    if FORGE_CREDENTIALS.is_guarding:
+        yield from (*_list_forge_login_paths(), *filter(hidden_tokens.file_contains_token, _list_git_login_paths()))
 
 
 def _list_forge_login_paths() -> Iterator[Path]:
@@ -347,7 +358,7 @@ def _list_forge_login_paths() -> Iterator[Path]:
 
 
 def _list_git_login_paths() -> list[Path]:
-    return [*(Path.home() / name for name in _CREDENTIALS_IN_HOME), config_folder().parent / "git" / "credentials"]
+    return [*(Path.home() / name for name in _CREDENTIAL_PATHS_IN_HOME), config_folder().parent / "git" / "credentials"]
 
 
 def _read_paths_from_variables(variables: Sequence[str]) -> list[Path]:
@@ -355,8 +366,9 @@ def _read_paths_from_variables(variables: Sequence[str]) -> list[Path]:
 
 
 def _list_needed_temporary_paths(programs: Sequence[str]) -> list[Path]:
-    """Return the home folder and the programs' paths, if they are in a temporary folder that a strict sandbox would
-    cover.
+    """Return the paths that a command needs and that lie in a temporary folder, which a strict sandbox would
+    replace with an empty folder. Candidates are ``programs``, the folders on the PATH, the home folder and Python's
+    folders.
     """
     places = (*map(Path, (*programs, *os.get_exec_path())), Path.home(), Path(sys.prefix), PYTHON_STARTUP_FOLDER)
     found = _resolve_existing_paths(*(each for each in places if each.is_absolute()))
@@ -364,7 +376,10 @@ def _list_needed_temporary_paths(programs: Sequence[str]) -> list[Path]:
 
 
 def _resolve_existing_paths(*paths: Path) -> list[Path]:
-    """Return the real paths of those that exist. Leave out /dev/null, which is a common value of git settings."""
+    """Return the real path of each of ``paths`` that exists.
+
+    Leave out /dev/null, which is a common value of git settings.
+    """
     real = (Path(os.path.realpath(path)) for path in paths)
     return [path for path in real if os.path.exists(path) and not path.is_relative_to("/dev/null")]
 

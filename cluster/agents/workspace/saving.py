@@ -1,7 +1,8 @@
-"""Puts everything that an attempt wrote on refs of the user's repository, and says what keeps it from being submitted.
+"""Saves everything that an attempt wrote on refs of the user's repository, and reports the problems that prevent the
+work from being submitted.
 
-The parents of a snapshot are the agent's HEAD, the resumed commit, and a submission after which the agent has gone on.
-So ancestry tells which work on a task is newer.
+The parents of a snapshot commit are the agent's HEAD, the commit that the attempt resumed, and any earlier submission
+from the same workspace. So git ancestry tells which work on a task is newer.
 """
 
 from __future__ import annotations
@@ -29,9 +30,9 @@ _GIT_OPERATIONS_BY_MARKER = {
     "sequencer": "cherry-pick",
     "BISECT_LOG": "bisect",
 }
-"""Maps the files that git keeps during a multi-step operation to its name.
+"""Maps each marker file that git keeps during a multi-step operation, such as a rebase, to the name of that operation.
 
-Until the operation ends, HEAD lacks some of the commits.
+Until such an operation ends, HEAD lacks some of the agent's commits.
 """
 WORKSPACE_DELETED_MESSAGE = (
     "the workspace was deleted, with all work in it; do the task again, and leave the folder in place"
@@ -44,7 +45,10 @@ GIT_FOLDER_DAMAGED_MESSAGE = (
 
 @dataclass(frozen=True, slots=True)
 class WorkspaceSaver:
-    """Saves the workspace of an attempt. ``git`` runs in its folder and sandbox."""
+    """Saves the work in an attempt's workspace.
+
+    The field ``git`` runs git commands in the workspace's folder and sandbox.
+    """
 
     git: Git
     source: SourceRepository
@@ -126,9 +130,11 @@ class WorkspaceSaver:
         return SavedWork(base, head, snapshot, tree, changed=True)
 
     async def _save_submodule_work(self, git: Git, saved: SavedWork) -> list[str]:
-        """Save the work in submodules, and return it as problems.
+        """Save the agent's work in submodules, and return a problem message for each submodule with work, since that
+        work cannot be submitted here.
 
-        Uncommitted edits count only if nothing else was done, because builds make some.
+        Report uncommitted edits in a submodule only if the agent changed nothing else, because builds often make such
+        edits.
         """
         record, start = self.record, self.start
         found = await save_submodules(git, self.source, record.base, start.task, record.scratch, start.seconds)
@@ -143,9 +149,10 @@ class WorkspaceSaver:
 
 
 def _with_alternate_objects(git: Git, objects: Path) -> Git:
-    """Return a ``Git`` that also reads these objects.
+    """Return a copy of ``git`` that also reads git objects from the folder ``objects``.
 
-    Set the variable in its wrapper, since a fetch clears the sending side's variables.
+    The environment variable for that is set in the wrapper command, since a fetch clears the variables of its sending
+    side.
     """
     escaped = str(objects).replace("\\", "\\\\").replace('"', '\\"')
     return replace(git, wrapper=(*git.wrapper, "env", f'GIT_ALTERNATE_OBJECT_DIRECTORIES="{escaped}"'))

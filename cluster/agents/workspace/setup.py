@@ -15,24 +15,29 @@ from cluster.agents.policy.ecosystems.setups import KnownSetup, SetupInterruptio
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from cluster.agents.process import OutputFile
 from cluster.agents.workspace.folders import delete_folders
-from cluster.agents.workspace.includes import exclude_patterns
+from cluster.agents.workspace.includes import add_git_exclude_patterns
 from cluster.agents.workspace.prepared import SetupCacheEntry
 from cluster.agents.workspace.records import WorkspaceRecord
 from cluster.agents.workspace.snapshot import write_working_tree
 from cluster.runtime.clock import Clock
 from swoosh.hashing import compute_hex_digest
 
-SETUP_COPIED_NOTE = (
+SETUP_CACHE_HIT_NOTE = (
     "SWOOSH has copied what this command made in an earlier workspace, since none of its inputs has changed."
 )
 _CACHE_FORMAT_VERSION = 2
-"""Increase this if results that an earlier version has cached must not be used."""
+"""Is the version of the setup cache's format.
+
+Increase it when the setup results that earlier versions of SWOOSH have cached must no longer be used.
+"""
 _VERSION_MANAGER_FILES = (".tool-versions", ".config/mise/config.toml")
 _FILE_BYTES_MAX = 256 << 20
 
 
 def build_setup_environment(setup: KnownSetup, workspace: Path, environment: Mapping[str, str]) -> dict[str, str]:
-    """Return an environment in which commands use what the setup installs, instead of the user's active environment."""
+    """Return a copy of ``environment`` in which commands use the packages that ``setup`` installs in the workspace,
+    instead of those of the user's active virtual environment.
+    """
     unset = {name for each in setup.setups for name in each.unset}
     folders = [str(workspace / each.programs) for each in setup.setups if each.programs]
     path = os.pathsep.join([*folders, environment.get("PATH", os.defpath)])
@@ -42,9 +47,9 @@ def build_setup_environment(setup: KnownSetup, workspace: Path, environment: Map
 
 @dataclass(frozen=True, slots=True)
 class SetupRun:
-    """Performs one run of a setup.
+    """Runs a known setup command once in a workspace, or restores the command's result from the cache.
 
-    ``git`` and ``run`` work in the workspace, and the results are cached below ``root``.
+    ``run`` executes the setup command, and ``git`` runs git in the workspace. The cache is below the folder ``root``.
     """
 
     setup: KnownSetup
@@ -56,13 +61,19 @@ class SetupRun:
     run: Callable[[], Awaitable[CommandExit]]
 
     async def install(self, seconds: float, *, is_untouched: bool) -> CommandExit:
-        """Install the workspace's packages. Use the cache only if the workspace ``is_untouched`` by other commands.
+        """Install the workspace's packages, from the cache or by running the setup command, and return how the command
+        ended.
+
+        Use the cache only if ``is_untouched`` says that no other command has changed the workspace. Wait up to
+        ``seconds`` for another run of the same setup.
 
         Raises:
-            GitError, OSError: the workspace cannot be read or written.
+            GitError, OSError: The workspace cannot be read or written.
         """
         folder = self.record.folder
-        exclude_patterns(folder, self.setup.list_generated_patterns(await self.git.read_entries("ls-files", "-z")))
+        add_git_exclude_patterns(
+            folder, self.setup.list_generated_patterns(await self.git.read_entries("ls-files", "-z"))
+        )
         is_installed = any(
             os.path.lexists(folder / name) for name in self.setup.install_folders
         )  # included, or a cache
@@ -97,7 +108,7 @@ class SetupRun:
         return await self.run()
 
     def _report_cache_hit(self) -> CommandExit:
-        self._append_to_output(SETUP_COPIED_NOTE)
+        self._append_to_output(SETUP_CACHE_HIT_NOTE)
         return CommandExit(CommandEndCause.EXITED, 0, 0.0)
 
     def _append_to_output(self, line: str) -> None:

@@ -1,6 +1,7 @@
-"""Turns the files in a working tree into a commit, whatever state git is in there.
+"""Turns the files in a working tree into a snapshot commit, even if git is in the middle of a merge or another
+operation there.
 
-It works on a copy of the index, so a program may still be at work in the folder.
+The functions use a copy of git's index, so another program may still be working in the folder.
 """
 
 from __future__ import annotations
@@ -15,10 +16,10 @@ from tempfile import TemporaryDirectory
 from cluster.agents.git.command import Git, GitError, join_nul_terminated
 from cluster.agents.policy.text import to_one_line
 from cluster.agents.workspace.attributes import find_falsely_modified_files
-from cluster.agents.workspace.folders import make_accessible
+from cluster.agents.workspace.folders import grant_owner_access
 
 SNAPSHOT_TRAILER = "Swoosh-Snapshot"
-"""The gate recognizes a snapshot commit by this trailer."""
+"""Names the commit trailer by which the submission gate recognizes a snapshot of unfinished work."""
 _IGNORED_TRAILER, _IGNORED_MAX = "Swoosh-Ignored", 50
 GITLINK_MODE = "160000"
 _MISSING_FILE_MODE = "000000"
@@ -34,8 +35,8 @@ class GitIndexEntry:
     path: str
 
 
-async def read_index(git: Git) -> list[GitIndexEntry]:
-    """Return all entries of git's index. A file with conflicts has several."""
+async def read_git_index(git: Git) -> list[GitIndexEntry]:
+    """Return all entries of git's index. A file with merge conflicts has several entries."""
     lines = (line.partition("\t") for line in await git.read_entries("ls-files", "-z", "-v", "--stage"))
     return [GitIndexEntry(tag, mode, held, path) for about, _, path in lines for tag, mode, held, _ in [about.split()]]
 
@@ -55,27 +56,30 @@ async def read_submodule_names(git: Git) -> dict[str, str]:
 async def write_working_tree(
     git: Git, scratch: Path, base: str, set_up: Mapping[str, tuple[str, str]] | None = None
 ) -> str:
-    """Write a git tree with all files that git does not ignore, and return its id.
+    """Write a git tree with all files of the working tree that git does not ignore, and return the tree's id.
 
-    A file that is still as the setup left it counts as unchanged.
+    ``set_up`` lists the changes that the setup command has made. Such a change is left out of the tree unless the file
+    was edited afterwards.
 
     Raises:
-        GitError, OSError: a file cannot be read or stored. No file is ever left out for that reason.
+        GitError, OSError: A file cannot be read or stored. Such a file is never silently left out.
     """
     try:
         return await _stage_and_write_tree(git, scratch, base, set_up or {})
     except (GitError, OSError):  # a file may be unreadable, or have vanished while git read it
-        make_accessible(git.folder, files=True)
+        grant_owner_access(git.folder, files=True)
         return await _stage_and_write_tree(git, scratch, base, set_up or {})
 
 
 async def commit_snapshot(
     git: Git, task: str, tree: str, parents: Sequence[str], seconds: int, ignored: Sequence[str] = ()
 ) -> str:
-    """Create a snapshot commit with these files. No hook runs, and the same arguments give the same commit.
+    """Create a snapshot commit of ``tree``, and return its id.
 
-    It records the names of the ``ignored`` sources, but not their content: a file may be ignored because it has a
-    secret.
+    No hook runs, and the same arguments give the same commit.
+
+    The commit message lists the paths of the git-ignored source files ``ignored``. Their content is not stored, since a
+    file may be ignored because it has a secret.
     """
     message = f"Unfinished work on {task}\n\n{SNAPSHOT_TRAILER}: {task}\n"
     message += "".join(f"{_IGNORED_TRAILER}: {to_one_line(path)}\n" for path in ignored[:_IGNORED_MAX])
@@ -93,8 +97,9 @@ async def read_ignored_trailers(git: Git, snapshot: str) -> tuple[str, ...]:
 
 
 async def diff_tree_entries(git: Git, before: str, after: str) -> dict[str, tuple[str, str]]:
-    """Map each file in which two trees differ to its entries before and after, in the format of
-    ``AttemptStartState.set_up``.
+    """Compare the git trees ``before`` and ``after``.
+
+    Map the path of each differing file to its old and new entry, each written as ``MODE OBJECT``.
     """
     fields = await git.read_entries("diff-tree", "-r", "-z", "--no-renames", before, after)
     rows = ((path, *about.removeprefix(":").split()) for about, path in zip(fields[::2], fields[1::2], strict=True))
@@ -116,24 +121,25 @@ async def _stage_and_write_tree(git: Git, scratch: Path, base: str, set_up: Mapp
 
 
 async def _copy_index(git: Git, copy: Path, base: str) -> tuple[Git, list[GitIndexEntry]]:
-    """Copy the index, and return a ``Git`` that uses the copy, and its entries.
+    """Copy git's index to the file ``copy``. Return a ``Git`` that uses the copy, and the entries of the copy.
 
-    If the index is missing or damaged, use the last commit instead.
+    If the index is missing or damaged, fill the copy from the last commit instead.
     """
     index = await git.find_git_folder() / "index"
     staging = git.with_variables(GIT_INDEX_FILE=str(copy))
     if index.is_file() and not index.is_symlink():
         shutil.copy2(index, copy)  # by its time git knows which files may have changed within the same second
         with suppress(GitError):
-            return staging, await read_index(staging)
+            return staging, await read_git_index(staging)
         copy.unlink()
     await staging("read-tree", await git.resolve("HEAD") or base)
-    return staging, await read_index(staging)
+    return staging, await read_git_index(staging)
 
 
 async def _clear_skip_flags(git: Git, entries: Sequence[GitIndexEntry]) -> None:
-    """Clear the index flags that make git overlook changes. A file outside a sparse checkout does not count as
-    deleted.
+    """Clear the index flags assume-unchanged and skip-worktree, which make git overlook changes.
+
+    Keep skip-worktree on missing files, so that a file outside a sparse checkout does not count as deleted.
     """
     await _update_index(git, "--no-assume-unchanged", [each.path for each in entries if each.tag in "hs"])
     skipped = [each.path for each in entries if each.tag in "Ss" and (git.folder / each.path).exists()]
@@ -141,10 +147,11 @@ async def _clear_skip_flags(git: Git, entries: Sequence[GitIndexEntry]) -> None:
 
 
 async def _include_nested_repositories(git: Git, entries: Sequence[GitIndexEntry], base: str) -> None:
-    """Make git add the files of repositories and worktrees that the agent has created inside its folder.
+    """Make git add the files of repositories and worktrees that the agent has created inside its workspace.
 
-    Git would record only a commit id for each, and its files would be lost with the folder. Once the index has an entry
-    below such a folder, git treats it like any other. `git add` then drops that entry, since it has no file.
+    Git would record only a commit id for each nested repository, whose files would then be lost with the workspace. To
+    prevent that, add a placeholder to the index below each such folder, after which git treats the folder like any
+    other. `git add` later drops the placeholder, since it has no file.
     """
     linked = {each.path for each in entries if each.mode == GITLINK_MODE}
     if linked := linked - set(await read_submodule_names(git)):
@@ -163,7 +170,7 @@ async def _include_nested_repositories(git: Git, entries: Sequence[GitIndexEntry
 
 
 async def _undo_setup_changes(git: Git, set_up: Mapping[str, tuple[str, str]]) -> None:
-    now = {each.path: f"{each.mode} {each.object}" for each in await read_index(git)}
+    now = {each.path: f"{each.mode} {each.object}" for each in await read_git_index(git)}
     lines = [
         f"{before}\t{path}"
         for path, (before, after) in set_up.items()

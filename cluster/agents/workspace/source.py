@@ -1,4 +1,7 @@
-"""Describes the repository from which a private one is made: the user's, or one of its submodules."""
+"""Describes the source repository from which a workspace's private repository is made.
+
+The source is the user's repository, or one of its submodules.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.git.settings import Setting, read_settings
+from cluster.agents.git.settings import GitSetting, read_git_settings
 
 _COPIED_REF_PREFIXES = ("refs/heads", "refs/tags", "refs/remotes", "refs/replace")
 
@@ -28,7 +31,7 @@ class SourceRepository:
 
     top: Path
     git_folder: Path
-    settings: Sequence[Setting]
+    settings: Sequence[GitSetting]
     refs: Mapping[str, str]
     symbolic_refs: Mapping[str, str]
 
@@ -37,13 +40,15 @@ class SourceRepository:
         """Read the repository's settings and refs."""
         git = _create_git_runner(top, git_folder)
         listing = git("for-each-ref", "--format=%(refname) %(objectname) %(symref)", *_COPIED_REF_PREFIXES)
-        settings, listed = await asyncio.gather(read_settings(git), listing)
+        settings, listed = await asyncio.gather(read_git_settings(git), listing)
         rows = [line.split(" ") for line in listed.split("\n") if line]
         refs = {name: held for name, held, target in rows if not target}
         return cls(top.resolve(), git_folder.resolve(), settings, refs, {row[0]: row[2] for row in rows if row[2]})
 
     def without_replace_refs(self) -> SourceRepository:
-        """Return a copy without the refs of `git replace`, which would give a commit other files."""
+        """Return a copy of this description without the refs of `git replace`, which could make a commit appear to
+        have different files.
+        """
         return replace(self, refs={ref: held for ref, held in self.refs.items() if not ref.startswith("refs/replace/")})
 
     @property
@@ -53,7 +58,7 @@ class SourceRepository:
 
     @property
     def has_checkout(self) -> bool:
-        """Return whether the repository has a working tree, unlike a bare one."""
+        """Return whether the repository has a working tree, which means that it is not bare."""
         return self.top != self.git_folder
 
     def get_setting_values(self, key: str) -> list[str]:
@@ -70,7 +75,10 @@ class SourceRepository:
 
     @property
     def own_git_folder(self) -> Path:
-        """Return this checkout's own git folder. For a linked worktree, that is not the shared one."""
+        """Return the git folder that belongs to this checkout alone.
+
+        For a linked worktree, that differs from ``git_folder``, which all worktrees share.
+        """
         link = self.top / ".git"
         if not link.is_file():
             return self.git_folder
@@ -92,8 +100,8 @@ class SourceRepository:
         return list(dict.fromkeys(found))
 
     async def fetch_missing_blobs(self, commit: str) -> None:
-        """Fetch the files of a commit if this is a partial clone. Otherwise each workspace would download them
-        again.
+        """If this repository is a partial clone, fetch the missing files of ``commit`` into it, so that each
+        workspace need not download them separately.
         """
         keys = (each.key for each in self.settings if each.key.startswith("remote.") and each.value == "true")
         remotes = [key.removeprefix("remote.").rpartition(".")[0] for key in keys if key.endswith(".promisor")]
@@ -106,9 +114,10 @@ class SourceRepository:
 
 
 def _create_git_runner(top: Path, git_folder: Path) -> Git:
-    """Return a ``Git`` for the repository.
+    """Return a ``Git`` that runs in the repository at ``top``.
 
-    Override the work tree of a submodule's git folder, which may name a checkout that no longer exists.
+    If ``top`` is a submodule's git folder, override the configured work tree, which may name a checkout that no longer
+    exists.
     """
     is_module = top == git_folder and "modules" in git_folder.parts
     return Git(top).with_variables(GIT_DIR=".", GIT_WORK_TREE=".") if is_module else Git(top)

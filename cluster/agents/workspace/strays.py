@@ -1,7 +1,8 @@
-"""Finds commits that an agent has made and that are not part of what it has checked out.
+"""Finds stray commits, which an agent has made but which are not in the history that it has checked out.
 
-They are on its other branches, in its stash or its nested worktrees, or it has left them by a checkout. Commits that it
-has thrown away or replaced itself, as with `git reset` or `--amend`, do not count.
+Such commits are on the agent's other branches, in its stash or in its nested worktrees, or the agent has left them
+behind by checking out another commit. Commits that the agent has deliberately thrown away or replaced, as with `git
+reset` or `--amend`, do not count.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ async def find_stray_commits(git: Git, known: Iterable[str]) -> list[str]:
     """Return the newest commits of a private repository that neither a ``known`` commit nor a remote branch
     contains.
     """
-    made, left = await read_reflog(git)
+    made, left = await find_reflog_commits(git)
     stashed = (await git("stash", "list", "--format=%H")).split()
     excluded = "".join(f"^{commit}\n" for commit in known)
     asked = "".join(f"{commit}\n" for commit in (*left, *stashed)) + excluded
@@ -37,9 +38,9 @@ async def find_stray_commits(git: Git, known: Iterable[str]) -> list[str]:
     return sorted({commit for commit, *_ in commits} - parents - fetched)
 
 
-async def read_reflog(git: Git) -> tuple[set[str], set[str]]:
-    """Return the commits that were made at HEAD, and those of them that a checkout or an unfinished rebase has left
-    behind.
+async def find_reflog_commits(git: Git) -> tuple[set[str], set[str]]:
+    """Read HEAD's reflog, and return two sets: the commits that were created in this repository, and the subset of
+    them that a checkout or an unfinished rebase has left behind.
     """
     logged = []
     with suppress(GitError):  # HEAD is on a branch that has no commit yet

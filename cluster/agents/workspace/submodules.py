@@ -1,6 +1,7 @@
-"""Checks out the submodules of a workspace, and saves what an agent has done in them.
+"""Checks out the submodules of a workspace, and saves an agent's work in them.
 
-A submodule that the user has is a private repository too, which borrows the objects of theirs. Others are cloned.
+If the user's repository has a copy of a submodule, the workspace gets a private repository that borrows the objects of
+that copy. Other submodules are cloned.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from cluster.agents.workspace import private
 from cluster.agents.workspace.snapshot import (
     GITLINK_MODE,
     commit_snapshot,
-    read_index,
+    read_git_index,
     read_submodule_names,
     write_working_tree,
 )
@@ -25,11 +26,10 @@ from cluster.agents.workspace.transfer import format_saved_ref, transfer_commits
 
 @dataclass(frozen=True, slots=True)
 class SubmoduleWork:
-    """Describes the work that was done in the submodule at ``path``.
+    """Describes an agent's work in the submodule at ``path``.
 
-    It is saved on ``refs`` of the repository at ``saved_in``.
-
-    ``is_committed`` says that the submodule's HEAD is a commit which no remote has.
+    The work is saved on ``refs`` of the repository at ``saved_in``. ``is_committed`` says that the submodule's HEAD is
+    a commit which no remote has.
     """
 
     path: str
@@ -39,7 +39,10 @@ class SubmoduleWork:
 
 
 async def check_out_submodules(git: Git, source: SourceRepository) -> None:
-    """Check out each submodule at the commit that the index names. Leave one empty if it cannot be fetched."""
+    """Check out each submodule at the commit that the index names.
+
+    Leave a submodule's folder empty if the submodule cannot be fetched.
+    """
     for path, (name, commit) in (await _list_submodules(git)).items():
         module, inner = await _find_user_submodule(source, path, name), git.for_repository(git.folder / path)
         if module and await module.git.resolve(f"{commit}^{{commit}}"):
@@ -57,7 +60,11 @@ async def check_out_submodules(git: Git, source: SourceRepository) -> None:
 async def save_submodules(
     git: Git, source: SourceRepository, base: str, task: str, scratch: Path, seconds: int
 ) -> list[SubmoduleWork]:
-    """Save new commits and changed files of all submodules: in the user's copy of each, or else in ``source``."""
+    """Save the new commits and changed files in all submodules of a workspace, and return a description of the saved
+    work.
+
+    Each submodule's work is saved in the user's copy of that submodule, or in ``source`` if the user has no copy.
+    """
     found = []
     for path, (name, _) in (await _list_submodules(git)).items():
         inner = git.for_repository(git.folder / path)
@@ -79,9 +86,11 @@ async def save_submodules(
 
 
 def _build_origin_options(source: SourceRepository) -> tuple[str, ...]:
-    """Return git options that make a relative URL in ``.gitmodules`` mean the same as in the user's checkout.
+    """Return git options that make a relative submodule URL in ``.gitmodules`` resolve in the workspace as it does in
+    the user's checkout.
 
-    With a detached HEAD, git resolves it against the remote ``origin``, or else against the workspace's own folder.
+    With a detached HEAD, git resolves such a URL against the remote ``origin``, or against the workspace's own folder
+    if there is no ``origin``.
     """
     if source.get_setting("remote.origin.url"):
         return ()
@@ -90,14 +99,14 @@ def _build_origin_options(source: SourceRepository) -> tuple[str, ...]:
 
 
 async def _list_submodules(git: Git) -> dict[str, tuple[str | None, str]]:
-    """Map the path of each submodule in the index to its name and commit.
+    """Map the path of each submodule in git's index to the submodule's name and commit.
 
-    Skip those whose folder is missing or is a link.
+    Skip a submodule whose folder is missing or is a link.
     """
     names = await read_submodule_names(git)
     if not (git.folder / ".gitmodules").exists():
         return {}
-    linked = (each for each in await read_index(git) if each.mode == GITLINK_MODE)
+    linked = (each for each in await read_git_index(git) if each.mode == GITLINK_MODE)
     return {
         each.path: (names.get(each.path), each.object)
         for each in linked

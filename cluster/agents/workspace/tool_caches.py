@@ -1,7 +1,8 @@
 """Manages the caches of package managers and build tools, which all workspaces of one repository share.
 
-They are in SWOOSH's own folder. So `swoosh clean` finds them, and a sandbox can let tools write them without opening
-the user's caches. Strict sandboxes have a separate set, so that nothing written there is ever run with more rights.
+The caches are in SWOOSH's own folder. So `swoosh clean` finds them, and a sandbox can let tools write to them without
+giving access to the user's caches. Strict sandboxes have a separate set of caches, so that no file written in a strict
+sandbox is ever run with more rights.
 """
 
 from __future__ import annotations
@@ -18,12 +19,17 @@ from cluster.agents.policy.ecosystems.model import Ecosystem, ToolCache
 from cluster.agents.workspace.source import SourceRepository
 
 TOOL_CACHES_FOLDER_NAME = "_packages"
-"""The tools' caches are in this folder. No agent can have its name."""
+"""Names the folder that holds the caches of package managers and build tools.
+
+The name is not a valid agent name, so it cannot collide with an agent's folder.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ToolCaches:
-    """Provides the caches below ``root`` to the commands in one workspace."""
+    """Provides the shared caches of package managers and build tools, which lie below ``root``, to the commands in
+    one workspace.
+    """
 
     root: Path
     mode: SandboxMode
@@ -36,35 +42,40 @@ class ToolCaches:
         return self.root / TOOL_CACHES_FOLDER_NAME / ("strict" if self.mode is SandboxMode.STRICT else "default")
 
     def create(self) -> None:
-        """Create the folder, with links to the user's settings for the tools that keep their settings and cache
-        together.
+        """Create the folder for the caches.
+
+        If a tool reads its settings from its cache folder, add links there to the user's settings.
         """
         self.folder.mkdir(parents=True, exist_ok=True)
         for cache in _list_unique_caches(self._detect_ecosystems()):
-            if cache.settings and self._is_redirected(cache) and not (self.folder / cache.name).is_symlink():
+            if cache.settings and self._is_cache_redirected(cache) and not (self.folder / cache.name).is_symlink():
                 self._link_user_settings(cache)
 
     def apply_to_environment(self, environment: Mapping[str, str]) -> dict[str, str]:
         """Return the environment with the variables that make tools use the caches, and install into the workspace."""
         ecosystems = self._detect_ecosystems()
         result = {name: value for each in ecosystems for name, value in each.variables.items()} | dict(environment)
-        for cache in filter(self._is_redirected, _list_unique_caches(ecosystems)):
+        for cache in filter(self._is_cache_redirected, _list_unique_caches(ecosystems)):
             place, name = str(self.folder / cache.name), cache.variable
             before = result.pop(name.upper(), "")
             result[name] = f"{before} {cache.option}{place}".strip() if cache.option else place
         return result
 
     def list_writable_folders(self) -> list[Path]:
-        """Return the folders that tools write to: SWOOSH's own, and the caches that the user has named."""
+        """Return the cache folders that tools must be able to write to: SWOOSH's cache folder, and the user's own
+        caches that are not redirected to it.
+        """
         kept = (
             each
             for each in _list_unique_caches(self._detect_ecosystems())
-            if not each.only_strict and not self._is_redirected(each)
+            if not each.only_strict and not self._is_cache_redirected(each)
         )
         return list(dict.fromkeys([self.folder, *filter(os.path.isdir, map(_get_user_cache_folder, kept))]))
 
     def offline_variables(self) -> dict[str, str]:
-        """Return the variables that make tools use only what is in the caches."""
+        """Return the environment variables that make package managers and build tools work offline, using only
+        their caches.
+        """
         return {name: value for each in self._detect_ecosystems() for name, value in each.offline.items()}
 
     def _detect_ecosystems(self) -> Sequence[Ecosystem]:
@@ -73,7 +84,7 @@ class ToolCaches:
             {*top, *(name for folder in top for name in _list_folder_or_empty(self.workspace / folder))}
         )
 
-    def _is_redirected(self, cache: ToolCache) -> bool:
+    def _is_cache_redirected(self, cache: ToolCache) -> bool:
         named = map(self.source.resolve_setting_path, self.source.get_setting_values("swoosh.writable"))
         if any(map(_get_user_cache_folder(cache).is_relative_to, named)):
             return False

@@ -1,4 +1,6 @@
-"""Brings commits and their Git LFS objects from a private repository into the one that it was made from."""
+"""Transfers commits and their Git LFS objects from a workspace's private repository into the source repository from
+which the workspace was made.
+"""
 
 from __future__ import annotations
 
@@ -31,20 +33,23 @@ _CHUNK_BYTES = 1 << 20
 
 
 def format_saved_ref(task: str, commit: str) -> str:
-    """Return the ref that keeps a commit of an attempt permanently.
+    """Return the name of the ref that permanently keeps ``commit``, which an attempt at ``task`` has made.
 
-    It is not a branch, so it is neither listed nor pushed.
+    The ref is not a branch, so git neither lists it with the branches nor pushes it.
     """
     return f"refs/swoosh/saved/{task}/{commit}"
 
 
 async def transfer_commits(private: Git, source: SourceRepository, refs: Mapping[str, str]) -> None:
-    """Fetch commits from the private repository into the source, and set ``refs``, {ref: commit}, to them.
+    """Fetch commits from the repository ``private`` into ``source``, and point refs of ``source`` to them.
 
-    The sending side of the fetch reads the private repository's settings, so it runs in the sandbox of ``private``.
+    ``refs`` maps each ref to its commit.
+
+    The sending side of the fetch reads the private repository's settings, so that side runs in the sandbox of
+    ``private``.
 
     Raises:
-        GitError, OSError: something was not transferred. Nothing is left half written.
+        GitError, OSError: The transfer failed. Nothing is left half written.
     """
     git_folder = await private.find_git_folder()
     for store in {git_folder / "lfs", private.folder / ".git" / "lfs"}:  # they differ if .git is damaged
@@ -67,9 +72,12 @@ async def transfer_commits(private: Git, source: SourceRepository, refs: Mapping
 
 @asynccontextmanager
 async def _open_receiving_repository(source: SourceRepository) -> AsyncIterator[Git]:
-    """Yield a temporary repository that writes to the source's objects, but has only its branches and workspace refs.
+    """Yield a temporary repository to fetch into.
 
-    A fetch reads every ref several times, and the source has some for each task that was ever done.
+    It shares the object store of ``source``, but has only the source's branches, tags and workspace refs.
+
+    This speeds up the fetch: a fetch reads every ref several times, and ``source`` has refs for every task that was
+    ever done.
     """
     words = ("for-each-ref", "--format=%(refname) %(objectname)", *_KNOWN_REF_PREFIXES)
     refs = {name: held for line in (await source.git(*words)).split("\n") if line for name, held in [line.split(" ")]}
@@ -80,7 +88,10 @@ async def _open_receiving_repository(source: SourceRepository) -> AsyncIterator[
 
 
 def _copy_lfs_objects(store: Path, target: Path) -> None:
-    """Copy the LFS objects that ``target`` lacks. Skip any whose content does not match its name."""
+    """Copy the Git LFS objects that the folder ``target`` lacks from the folder ``store``.
+
+    Skip an object whose content does not match the hash in its name.
+    """
     for path in store.glob("objects/??/??/*"):
         copy = target / path.relative_to(store)
         if not is_hex(path.name, 64) or copy.exists() or not path.is_file():

@@ -20,8 +20,9 @@ _WORK, _SNAPSHOT = "work", "snapshot"
 
 @dataclass(frozen=True, slots=True)
 class TaskOwnerWork:
-    """Holds the commit of a task's owner, which is a submission or a snapshot, and the ``snapshot`` from which it
-    was made.
+    """Holds the work of the agent that owns a task.
+
+    ``commit`` is a submission or a snapshot, and ``snapshot`` is the snapshot from which ``commit`` was made.
     """
 
     commit: str
@@ -35,30 +36,37 @@ class UnpushedWork:
         self._branches, self._prefix = branches, f"{UNPUSHED_REF_PREFIX}{task}/"
 
     async def read(self) -> tuple[TaskOwnerWork | None, dict[str, str]]:
-        """Return the owner's work, and {short name: commit} for all other work."""
+        """Return the unpushed work of the task's owner, or None if there is no such work, and a map from short ref
+        names to commits for all other unpushed work on the task.
+        """
         listed = await self._branches.git("for-each-ref", "--format=%(refname:lstrip=4) %(objectname)", self._prefix)
         refs = dict(line.split() for line in listed.splitlines())
         commit, snapshot = refs.pop(_WORK, None), refs.pop(_SNAPSHOT, None)
         return TaskOwnerWork(commit, snapshot or commit) if commit else None, refs
 
     async def store_owner_work(self, work: TaskOwnerWork) -> None:
-        """Store the newest work of the task's owner."""
+        """Store ``work`` as the newest unpushed work of the task's owner, and delete the refs that it supersedes."""
         await self._update_refs(
             await self._plan_superseded_deletions(work) | {_WORK: work.commit, _SNAPSHOT: work.snapshot}
         )
 
     async def store_other_work(self, commit: str) -> None:
-        """Store a commit that is not the owner's current work under its own ref."""
+        """Store ``commit`` under a separate ref, as unpushed work that is not the current work of the task's owner."""
         await self._update_refs({commit[:SHORT_COMMIT_DIGITS]: commit})
 
     async def mark_as_pushed(self, work: TaskOwnerWork) -> None:
-        """Delete the refs that the owner's work contains, now that it is on the remote."""
+        """Record that ``work`` has been pushed to the remote, by deleting the refs of the unpushed commits that it
+        contains.
+        """
         await self._update_refs(await self._plan_superseded_deletions(work))
 
     async def _plan_superseded_deletions(self, work: TaskOwnerWork) -> dict[str, str | None]:
-        """Return the ref changes that delete what ``work`` contains.
+        """Return the ref changes that delete the unpushed refs whose commits ``work`` contains.
 
-        An earlier owner's work that it lacks is kept as other work.
+        A value of None deletes a ref.
+
+        If ``work`` does not contain the previously stored work of a task owner, the changes move that older work to a
+        separate ref.
         """
         (old, others), contains = await self.read(), self._branches.contains
         changes: dict[str, str | None] = {name: None for name, x in others.items() if await contains(work.snapshot, x)}

@@ -1,7 +1,7 @@
 """Implements a workspace with real git: a folder with a private repository, a sandbox and a range of ports.
 
-An agent that works there controls its git settings and hooks. So every git command that SWOOSH runs there goes through
-the same sandbox as the agent's own commands.
+An agent controls the git settings and hooks of its workspace. So every git command that SWOOSH runs in a workspace goes
+through the same sandbox as the agent's own commands.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 
-from cluster.agents.git.command import Git, author_variables, inherited_environment
-from cluster.agents.git.settings import Setting
+from cluster.agents.git.command import Git, build_author_variables, inherited_environment
+from cluster.agents.git.settings import GitSetting
 from cluster.agents.home import Home
 from cluster.agents.interfaces import (
     AgentIdentity,
@@ -43,7 +43,12 @@ from cluster.agents.workspace.ignored import list_ignored_sources
 from cluster.agents.workspace.location import choose_workspace_root
 from cluster.agents.workspace.lock_files import find_dependency_changes, update_lock_files
 from cluster.agents.workspace.python_path import build_python_path_variables
-from cluster.agents.workspace.records import AttemptStartState, SubmissionRecord, WorkspaceRecord, WorkspaceRecordStore
+from cluster.agents.workspace.records import (
+    AttemptStartState,
+    WorkspaceRecord,
+    WorkspaceRecordStore,
+    WorkspaceSubmissionRecord,
+)
 from cluster.agents.workspace.resume import EarlierWork, resume_earlier_work
 from cluster.agents.workspace.sandbox import Sandbox
 from cluster.agents.workspace.saving import WorkspaceSaver
@@ -61,9 +66,9 @@ _DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 
 
 class GitWorkspace:
-    """Implements ``Workspace`` with real git.
+    """Implements the interface ``Workspace`` with real git.
 
-    ``WorkspaceFactory`` creates new ones, and finds those that a crash has left.
+    ``WorkspaceFactory`` creates new workspaces, and finds the workspaces that a crash has left behind.
     """
 
     def __init__(
@@ -94,7 +99,7 @@ class GitWorkspace:
 
     @property
     def base(self) -> str:
-        """Return the commit that was checked out at the start."""
+        """Return the commit that was checked out when the workspace was created."""
         return self.record.base
 
     @property
@@ -104,11 +109,11 @@ class GitWorkspace:
 
     @property
     def scratch(self) -> Path:
-        """Return the folder for files that are never saved."""
+        """Return the workspace's scratch folder, which holds temporary files that are never saved."""
         return self.record.scratch
 
     @property
-    def settings(self) -> Sequence[Setting]:
+    def settings(self) -> Sequence[GitSetting]:
         """Return the user's git settings as they were when the workspace was created."""
         return self._source.settings
 
@@ -125,19 +130,18 @@ class GitWorkspace:
     @cached_property
     def _tool_caches(self) -> ToolCaches:
         caches = ToolCaches(choose_workspace_root(self._home), self.record.sandbox, self._source, self.folder)
-        with self._wrap_errors("cannot be used"):
+        with self._raise_as_repository_error("cannot be used"):
             caches.create()
         return caches
 
     def command(
         self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = (), is_hook: bool = False
     ) -> PreparedCommand:
-        """Prepare a command to run in this workspace.
+        """Prepare the command ``words`` to run in this workspace, with the workspace's sandbox and environment.
 
-        A strict sandbox also lets it write those of ``writable`` that exist.
-
-        Every sandbox hides the paths ``hidden`` from it. A check gets ``CI``, since some test runners otherwise wait
-        for changes. A hook does not, since some would skip their work.
+        A strict sandbox also lets the command write to the existing paths in ``writable``. Every sandbox hides the
+        paths in ``hidden``. In a check's workspace, the variable ``CI`` is set, since some test runners otherwise wait
+        for file changes. It is not set if ``is_hook``, since some hooks would then skip their work.
         """
         removed = (*self._sandbox.removed_variables, NOTIFY_URLS_VARIABLE)
         environment = {
@@ -145,7 +149,7 @@ class GitWorkspace:
             **self._tool_caches.apply_to_environment(
                 {name: value for name, value in inherited_environment().items() if name not in removed}
             ),
-            **author_variables(self.record.author),
+            **build_author_variables(self.record.author),
             **self._port_variables,
             **build_python_path_variables(self._source.top, self.folder),
             **dict.fromkeys(("PWD", "OLDPWD", "SWOOSH_FOLDER"), str(self.folder)),
@@ -157,7 +161,10 @@ class GitWorkspace:
         return PreparedCommand(sandbox.wrap_command(words, writable, hidden), self.folder, environment)
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
-        """Read up to ``bytes_max`` bytes from the start of a regular file. Return None for anything else."""
+        """Read up to ``bytes_max`` bytes from the start of the workspace's file ``name``.
+
+        Return None if that is not a readable regular file.
+        """
         careful = os.O_NOFOLLOW | os.O_NONBLOCK
         try:
             with open(self.folder / name, "rb", opener=lambda path, flags: os.open(path, flags | careful)) as file:
@@ -166,25 +173,25 @@ class GitWorkspace:
             return None
 
     def unlink(self, name: str) -> None:
-        """Delete a file or a link, if there is one."""
+        """Delete the file or link ``name`` in the workspace, if it exists. Leave a folder alone."""
         if (path := self.folder / name).is_symlink() or not path.is_dir():
             path.unlink(missing_ok=True)
 
     async def git(self, *words: str, send: str = "", **variables: str) -> str:
         """Run ``git WORDS`` in the workspace's sandbox. Raise GitError if it fails."""
-        with self._wrap_errors("cannot be used"):
+        with self._raise_as_repository_error("cannot be used"):
             return await self._create_git_runner()(*words, send=send, **variables)
 
     def sandboxed_git(self) -> Git:
-        """Return a ``Git`` that runs in the sandbox and may download missing files.
+        """Return a ``Git`` that runs in the sandbox and may use the user's credentials to download missing files.
 
-        Use it only before any agent or check has run here.
+        Use it only before any agent or check has run in this workspace.
         """
         return self._create_git_runner(downloads=True)
 
     async def checkout(self, commit: str) -> None:
         """Check out a commit with a detached HEAD. Discard all changes except ignored files."""
-        with self._wrap_errors("cannot be used"):
+        with self._raise_as_repository_error("cannot be used"):
             git = self._create_git_runner()
             await self._source.fetch_missing_blobs(commit)
             await private.check_out_detached(git, commit)
@@ -192,22 +199,25 @@ class GitWorkspace:
             await check_out_submodules(git, self._source)
 
     async def run_setup(self, rules: TaskRules, on_line: Callable[[str], None] | None = None) -> None:
-        """Run the project's setup command, if it has one.
+        """Run the project's setup command, if the project has one.
 
         Raises:
-            SetupFailed: it failed, or took too long.
+            SetupFailed: The command failed, or took too long.
         """
         if rules.setup:
-            with self._wrap_errors("cannot be made"):
+            with self._raise_as_repository_error("cannot be made"):
                 output = self._open_setup_log(on_line)
                 if not (ended := await self.run_setup_script(rules.setup, output)).succeeded:
                     raise SetupFailed(_format_command_failure(f"the setup command `{rules.setup}`", ended, output))
 
     async def run_setup_script(self, script: str, output: OutputFile) -> CommandExit:
-        """Run a setup command. If SWOOSH has chosen it, an earlier result may be copied instead.
+        """Run the setup command ``script``, and return how it ended.
+
+        If SWOOSH recognizes the script as a setup command that it has chosen itself, a cached result may be copied
+        instead.
 
         Raises:
-            SetupInterrupted: such a command has failed for a reason unrelated to the files.
+            SetupInterrupted: A recognized command has failed for a reason that is unrelated to the workspace's files.
         """
         is_first, self._setup = self._setup is None, recognize_setup_command(script)
         command = self.command(("sh", "-c", script))
@@ -228,11 +238,14 @@ class GitWorkspace:
         return ended
 
     async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
-        """Update lock files and packages if the work changes dependencies, and return whether it does."""
+        """If the ``saved`` work changes the project's dependencies, update the lock files and installed packages.
+
+        Return whether the work changes dependencies.
+        """
         changes = await find_dependency_changes(self._source.git, self.base, saved.tree, _join_project_commands(rules))
         if not changes.manifests or (start := self.record.start) is None:
             return False
-        with self._wrap_errors("cannot be used"):
+        with self._raise_as_repository_error("cannot be used"):
             updated = await update_lock_files(self, changes, _join_project_commands(rules))
             set_up = dict(start.set_up)
             if rules.setup and (updated or not changes.locks):
@@ -250,25 +263,29 @@ class GitWorkspace:
 
     async def export_commit(self, commit: str, ref: str) -> None:
         """Transfer a commit that was made here, with its Git LFS objects, to a ref of the user's repository."""
-        with self._wrap_errors("cannot be saved"):
+        with self._raise_as_repository_error("cannot be saved"):
             await transfer_commits(self._create_git_runner(), self._source, {ref: commit})
 
     async def save(self) -> SavedWork:
-        """Put everything on refs of the user's repository; see ``Workspace.save``."""
+        """Save all the attempt's work in this workspace on refs of the user's repository, as ``Workspace.save``
+        describes.
+        """
         if self.record.start is None:
             raise RepositoryError(f"the workspace {self.folder} belongs to no attempt, so it has nothing to save")
-        with self._wrap_errors("cannot be saved"):
+        with self._raise_as_repository_error("cannot be saved"):
             saved = await WorkspaceSaver(self._create_git_runner(), self._source, self.record, self.record.start).save()
-        if not self._records.is_live(self.folder):  # some of its files may have been deleted before they were read
+        if not self._records.has_live_record(
+            self.folder
+        ):  # some of its files may have been deleted before they were read
             raise RepositoryError(f"the workspace {self.folder} has been removed")
         return replace(saved, rewritten=self._read_modification_times(self._resumed_files) != self._resumed_files)
 
-    def note_submission(self, saved: SavedWork, commit: str) -> None:
+    def record_published_submission(self, saved: SavedWork, commit: str) -> None:
         """Record the submission that was published from this workspace."""
-        with self._wrap_errors("cannot be saved"):
-            if self._records.is_live(self.folder):
+        with self._raise_as_repository_error("cannot be saved"):
+            if self._records.has_live_record(self.folder):
                 self.record = replace(
-                    self.record, submitted=SubmissionRecord(commit, saved.head, saved.snapshot, saved.tree)
+                    self.record, submitted=WorkspaceSubmissionRecord(commit, saved.head, saved.snapshot, saved.tree)
                 )
                 self._records.write(self.record)
 
@@ -276,7 +293,7 @@ class GitWorkspace:
         """Delete the workspace, its refs and its record."""
         if self._is_removed:  # the folder may belong to a newer workspace by now
             return
-        with self.held, self._wrap_errors("cannot be deleted"):
+        with self.held, self._raise_as_repository_error("cannot be deleted"):
             self._records.begin_removal(self.folder)
             await delete_folders(self.folder, self.scratch)
             if left := [path for path in (self.folder, self.scratch) if os.path.lexists(path)]:
@@ -288,7 +305,10 @@ class GitWorkspace:
             self._is_removed = True
 
     async def discard(self) -> None:
-        """Delete the workspace as far as possible. What is left is deleted later, like a workspace after a crash."""
+        """Delete the workspace as far as possible, and ignore errors.
+
+        Any remaining files are deleted later, like a workspace that a crash has left behind.
+        """
         with suppress(RepositoryError):
             await self.remove()
 
@@ -297,7 +317,7 @@ class GitWorkspace:
     async def create(self, earlier: EarlierWork | None = None) -> None:
         """Create the folder and its private repository, and check out the base."""
         commits = (self.base, *([earlier.commit] if earlier else []))
-        with self._wrap_errors("cannot be made"):
+        with self._raise_as_repository_error("cannot be made"):
             self._records.write(self.record)
             reserved = ports.reserve_port_range()
             self.held.callback(reserved.release)
@@ -327,7 +347,7 @@ class GitWorkspace:
 
     async def start_attempt(self, task: str, earlier: EarlierWork | None, rules: TaskRules) -> None:
         """Resume earlier work, prepare the workspace, and record the state from which the agent's changes count."""
-        with self._wrap_errors("cannot be made"):
+        with self._raise_as_repository_error("cannot be made"):
             resumed, tree = await self._resume_earlier_work(self._create_git_runner(downloads=True), earlier)
             if resumed and not resumed.conflicts and rules.setup:  # it may have changed only a manifest
                 changes = await find_dependency_changes(
@@ -360,7 +380,10 @@ class GitWorkspace:
             self._records.write(self.record)
 
     async def _resume_earlier_work(self, git: Git, earlier: EarlierWork | None) -> tuple[ResumedWork | None, str]:
-        """Merge in the earlier work, if there is any. Return what was resumed, and the tree of the resulting files."""
+        """Merge the ``earlier`` work, if there is any, into the workspace.
+
+        Return a description of the resumed work or None, and the id of the git tree with the resulting files.
+        """
         if earlier is None:
             return None, await self._source.git("rev-parse", f"{self.base}^{{tree}}")
         resumed = await resume_earlier_work(git, earlier)
@@ -368,7 +391,9 @@ class GitWorkspace:
         return resumed, await write_working_tree(git, self.scratch, self.base)
 
     def _read_modification_times(self, paths: Iterable[str]) -> dict[str, int | None]:
-        """Return the modification time of each file, or None for one that does not exist."""
+        """Return the modification time in nanoseconds of each of the workspace's files ``paths``, or None for a
+        file that does not exist.
+        """
         times: dict[str, int | None] = dict.fromkeys(paths)
         for path in times:
             with suppress(OSError):
@@ -380,11 +405,11 @@ class GitWorkspace:
         return hook if os.access(hook, os.X_OK) else None
 
     async def run_step(self, what: str, words: Sequence[str]) -> None:
-        """Run a command that prepares the workspace.
+        """Run the command ``words``, which helps to prepare the workspace, such as a hook or a lock file update.
 
-        If it fails, raise ``SetupFailed`` with a message that begins with ``what``.
+        If the command fails, raise ``SetupFailed`` with a message that begins with the description ``what``.
         """
-        with self._wrap_errors("cannot be made"):
+        with self._raise_as_repository_error("cannot be made"):
             output = self._open_setup_log()
             ended = await self._run_setup_command(self.command(words, is_hook=True), output)
             _raise_if_interrupted(what, ended, output)
@@ -402,17 +427,17 @@ class GitWorkspace:
         )
 
     def _create_git_runner(self, *, downloads: bool = False) -> Git:
-        """Return a ``Git`` that runs in the sandbox.
+        """Return a ``Git`` that runs in the workspace's sandbox.
 
-        With ``downloads``, it can use the credentials that the sandbox would otherwise hide.
+        With ``downloads``, git can use the user's credentials, which the sandbox would otherwise hide.
         """
         sandbox = replace(self._sandbox, downloads=downloads)
         if downloads and sandbox.mode is SandboxMode.STRICT:
             sandbox = replace(sandbox, mode=SandboxMode.PROTECT)
-        return Git(self.folder, sandbox.wrap_command(), author_variables(self.record.author))
+        return Git(self.folder, sandbox.wrap_command(), build_author_variables(self.record.author))
 
     @contextmanager
-    def _wrap_errors(self, what: str) -> Iterator[None]:
+    def _raise_as_repository_error(self, what: str) -> Iterator[None]:
         """Convert errors of the disk, and of a damaged ``cluster.toml``, into a ``RepositoryError``."""
         try:
             yield
@@ -430,9 +455,9 @@ def _join_project_commands(rules: TaskRules) -> str:
 
 
 def _format_command_failure(what: str, ended: CommandExit, output: OutputFile) -> str:
-    return f"{what} {ended} (all output: {output.path}):\n{output.tail() or 'it printed nothing'}"
+    return f"{what} {ended} (all output: {output.path}):\n{output.read_sanitized_tail() or 'it printed nothing'}"
 
 
 def _raise_if_interrupted(what: str, ended: CommandExit, output: OutputFile) -> None:
-    if cause := detect_setup_interruption(ended, output.raw_tail()):
+    if cause := detect_setup_interruption(ended, output.read_raw_tail()):
         raise SetupInterrupted(f"{_format_command_failure(what, ended, output)}\n{ADVICE_BY_INTERRUPTION[cause]}")

@@ -1,1 +1,3 @@
-"""Compares what callers saw with the records the nodes hold."""
+"""Checks the consistency of a cluster, by comparing the responses that callers received with the records that the
+nodes store.
+"""

@@ -37,8 +37,9 @@ MAX_REPORTED_VIOLATIONS = 20
 DEFAULT_MAX_SKEW_MS = int(SETTINGS["max_skew_ms"].default)
 
 NodeDump = Mapping[str, bytes]
-"""Maps each project to one node's WAL records, one per line. The oldest are missing if the node truncated its
-history.
+"""Maps each project to the write-ahead log (WAL) records that one node stores for it, with one record per line.
+
+The oldest records are missing if the node has truncated its history.
 """
 
 
@@ -106,16 +107,18 @@ def check_consistency(
     doubled: bool = False,
     keys: Mapping[str, Mapping[int, str]] | None = None,
 ) -> ConsistencyFindings:
-    """Compare what callers saw with what the nodes hold.
+    """Compare the responses in the callers' ``history`` with the records that the nodes store, and return the
+    violations found.
 
     Args:
-        dumps: by node. Nodes may be behind: their chains are prefixes.
-        converged: the nodes were quiet, so that no chain may be shorter than another.
-        skew_ms_max: how far an HLC may be ahead of the leader's stamp; the replicated setting of the run.
-        unrecorded: transitions proposed by callers that keep no history; everything but who asked is checked.
-        doubled: the network may deliver a request twice, the second time later.
-        keys: by project and sequence number, the name that a record's key has in the history, if that is another. A
-            key that is used again after its retention period needs a new name.
+        dumps: Holds each node's records. A node may be behind, so that its chain is a prefix of another's.
+        converged: Says that the nodes were idle at the end, so that no chain may be shorter than another.
+        skew_ms_max: Is the run's setting for how far a hybrid logical clock may be ahead of the leader's timestamp.
+        unrecorded: Names the transitions whose callers keep no history. Their records need no matching request.
+        doubled: Says that the network may deliver a request a second time, later.
+        keys: Gives, by project and sequence number, the name of a record's idempotency key in the history, if it
+            differs.
+        A key that is used again after the retention period needs a new name.
     """
     conditions = RunConditions(converged, skew_ms_max, unrecorded, doubled)
     by_project: dict[str, list[HistoryEvent]] = {project: [] for dump in dumps.values() for project in dump}
@@ -133,13 +136,15 @@ def check_consistency(
 
 def _find_violations(project: ProjectHistory) -> Iterator[Violation]:
     for kind, find in VIOLATION_FINDERS.items():
-        if project.is_readable or kind is ViolationKind.BROKEN_CHAIN:
+        if project.has_readable_chain or kind is ViolationKind.BROKEN_CHAIN:
             yield from (Violation(kind, project.name, text) for text in find(project))
 
 
 def _count_compared_items(project: ProjectHistory) -> Counter[str]:
-    """Count the compared items by kind."""
-    if not project.is_readable:
+    """Count the items that the consistency check compares for a project, such as records, acknowledged proposals
+    and reads.
+    """
+    if not project.has_readable_chain:
         return Counter()
     acknowledged = {identify_attempt(attempt) for attempt in project.accepted}
     unknown = project.possibly_applied_proposals - acknowledged
@@ -233,9 +238,9 @@ def _get_ordering_key(record: WalRecord) -> tuple[HLC, str, str]:
 
 
 def _find_skipped_epochs(project: ProjectHistory) -> Iterator[str]:
-    """Find records that advance an epoch wrongly.
+    """Yield a message for each record that advances a region's epoch wrongly.
 
-    A transition must advance its own region's epoch by one, and any other region's by at most one.
+    A transition must advance its own region's epoch by one, and any other region's epoch by at most one.
     """
     for before, after in pairwise(project.chain.records):
         own = SERVED_REGION_NAMES[get_regions_type(after.project)][after.region]
@@ -246,7 +251,9 @@ def _find_skipped_epochs(project: ProjectHistory) -> Iterator[str]:
 
 
 def _find_stale_region_writes(project: ProjectHistory) -> Iterator[str]:
-    """Find accepted steps that depend on a region but do not directly follow the epoch that their caller saw."""
+    """Yield a message for each accepted proposal that was based on one region's state, but was applied after that
+    region had advanced beyond the epoch which the caller had seen.
+    """
     for attempt in project.accepted:
         record = project.held.get(attempt.key)
         if record is not None and attempt.saw is not None:
@@ -276,7 +283,9 @@ def _find_mismatched_acknowledgements(project: ProjectHistory) -> Iterator[str]:
 
 
 def _find_conflicting_acknowledgements(project: ProjectHistory) -> Iterator[str]:
-    """Find acknowledgements that contradict each other, regardless of the chain."""
+    """Yield a message for each pair of acknowledgements that contradict each other: one key was given two
+    positions, or two keys follow the same state. The nodes' records are not consulted.
+    """
     places: dict[str, tuple[int, str, str]] = {}
     followers: dict[str, str] = {}
     for attempt in project.accepted:
@@ -289,9 +298,9 @@ def _find_conflicting_acknowledgements(project: ProjectHistory) -> Iterator[str]
 
 
 def _find_refusals_after_acknowledgement(project: ProjectHistory) -> Iterator[str]:
-    """Find retries of an acknowledged proposal that were refused.
+    """Yield a message for each retry that was refused although its proposal had already been acknowledged.
 
-    A retry must get the original response, and must not be judged on a later state.
+    A retry must get the original response, and must not be evaluated against a later state.
     """
     first_end: dict[ProposalIdentity, float] = {}
     for attempt in project.accepted:

@@ -11,7 +11,10 @@ from swoosh.state import EMPTY_PROJECT_STATE_HASH
 from swoosh.wal import WalRecord
 
 RecordsByNode = Mapping[str, list[bytes]]
-"""Maps each node to its encoded WAL records of a project. The oldest are missing if the node truncated its history."""
+"""Maps each node to the encoded write-ahead log records that it stores for a project.
+
+The oldest records are missing if the node has truncated its history.
+"""
 
 
 class RecordChain(NamedTuple):
@@ -26,9 +29,11 @@ class RecordChain(NamedTuple):
         return self.records[0].state_pre_hash if self.records else EMPTY_PROJECT_STATE_HASH
 
 
-def split_intact_and_broken(copies: RecordsByNode) -> tuple[dict[str, list[bytes]], dict[str, str]]:
-    """Return two dictionaries by node: the copies that form a chain without gaps, and the errors of the other
-    copies.
+def split_intact_and_broken_chains(copies: RecordsByNode) -> tuple[dict[str, list[bytes]], dict[str, str]]:
+    """Check each node's copy of a project's records.
+
+    Return two dictionaries by node: the copies that form an unbroken hash chain, and an error message for each other
+    copy.
     """
     whole: dict[str, list[bytes]] = {}
     broken: dict[str, str] = {}
@@ -48,14 +53,17 @@ def _check_hash_chain(lines: list[bytes]) -> None:
     if not records:
         return
     start = records[0].seq
-    wal.check_chain(lines, prev_record_hash=records[0].prev_record_hash if start > 1 else "")
+    wal.check_record_chain(lines, prev_record_hash=records[0].prev_record_hash if start > 1 else "")
     for number, record in enumerate(records, start=start):
         if record.seq != number:
             raise CorruptDataError(f"record {number} has seq {record.seq}")
 
 
 def merge_record_copies(copies: list[list[bytes]]) -> RecordChain:
-    """Return the longest chain, preceded by the older records that only other nodes still store."""
+    """Merge the nodes' ``copies`` of a project's records into one chain.
+
+    Start with the copy that has the newest record, and prepend the older records that only other copies still have.
+    """
     runs = [[wal.decode_wal_record(line) for line in lines] for lines in _deduplicate_copies(copies) if lines]
     if not runs:
         return RecordChain(0, [])
@@ -72,7 +80,9 @@ def merge_record_copies(copies: list[list[bytes]]) -> RecordChain:
 
 
 def _deduplicate_copies(copies: list[list[bytes]]) -> list[list[bytes]]:
-    """Remove duplicate copies, so that equal copies are decoded only once."""
+    """Return the nodes' ``copies`` of a project's records without duplicates, so that equal copies are decoded only
+    once.
+    """
     found: list[list[bytes]] = []
     for lines in copies:
         if lines not in found:

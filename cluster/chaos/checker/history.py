@@ -1,7 +1,7 @@
-"""Defines the history of a run as callers saw it: every proposal with its response, and every read.
+"""Defines the history of a chaos run as callers saw it: every proposal with its response, and every read.
 
-An attempt that got no response, or the response "unknown", may or may not have been applied, and both are correct. It
-must never be counted as a failure or as a success.
+A proposal that got no response, or the response "unknown", may or may not have been applied, and both cases are
+correct. Such a proposal must never be counted as a failure or as a success.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ class ProposalVerdict(StrEnum):
 
 
 class Attempt(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
-    """Records one sending of a proposal.
+    """Records one attempt to send a proposal to a node, and the response.
 
-    Times are in seconds on one monotonic clock. The hashes come from the response.
+    Times are in seconds on one monotonic clock. The state hashes come from the response.
     """
 
     project: str
@@ -41,12 +41,17 @@ class Attempt(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     state_post_hash: str = ""
     seq: int = 0
     head: str = ""
-    """Holds the hash of the state on which a refusal was decided."""
+    """Holds, if the proposal was refused, the hash of the project state against which it was evaluated."""
     session: str = ""
-    """Names the session whose later reads must not be older than this attempt. It is empty if there is none."""
+    """Names the caller's session, whose later reads must not return a state older than this attempt's result.
+
+    The name is empty if the attempt belongs to no session.
+    """
     saw: int | None = None
-    """Holds the epoch of the transition's region that the caller had seen, if the caller named that region instead
-    of HEAD.
+    """Holds the epoch of the transition's region that the caller had last seen.
+
+    It is None unless the caller based the proposal on that region alone, instead of on the project's whole state
+    (HEAD).
     """
 
 
@@ -64,7 +69,10 @@ class Read(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
 
 HistoryEvent = Attempt | Read
 ProposalIdentity = tuple[str, str, str]
-"""Holds the key, the transition and the hash of the inputs. Two attempts with equal values are the same operation."""
+"""Identifies a proposal by its idempotency key, its transition and the hash of its inputs.
+
+Two attempts with equal values send the same proposal.
+"""
 
 
 def count_outcomes(history: Iterable[HistoryEvent]) -> Counter[str]:

@@ -12,12 +12,11 @@ from typing import NamedTuple
 
 
 class TimedOperation(NamedTuple):
-    """Holds an operation's position in the order, and the interval in which it took effect.
+    """Holds a read's or write's position in a project's chain of records, and the time interval in which the operation
+    took effect.
 
-    An unknown ``end`` is infinite.
-
-    A write at position p produces state p, and a read at p saw that state. The start of a read that may be stale is
-    moved back by the allowed staleness.
+    ``end`` is infinite if it is unknown. A write at position p produces state p, and a read at position p saw that
+    state. For a read that is allowed to be stale, ``start`` is moved back by the allowed staleness.
     """
 
     start: float
@@ -28,9 +27,11 @@ class TimedOperation(NamedTuple):
 
 
 def find_order_violations(operations: Sequence[TimedOperation]) -> Iterator[tuple[TimedOperation, TimedOperation]]:
-    """Yield each pair (later, earlier) where ``earlier`` ended before ``later`` began, but follows it in the order.
+    """Yield each pair of operations (later, earlier) in which ``earlier`` ended before ``later`` began, although their
+    positions put ``earlier`` after ``later``.
 
-    There is no such pair exactly if some order of all operations respects both real time and the positions.
+    If no pair is yielded, the operations can be ordered in a way that respects both real time and their positions, and
+    otherwise they cannot.
     """
     by_end = sorted(operations, key=lambda operation: operation.end)
     written = read = TimedOperation(-inf, -inf, -1, True)

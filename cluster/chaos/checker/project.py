@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.chaos.checker.chain import RecordsByNode, merge_record_copies, split_intact_and_broken
+from cluster.chaos.checker.chain import RecordsByNode, merge_record_copies, split_intact_and_broken_chains
 from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalIdentity, ProposalVerdict, Read
 from cluster.chaos.checker.order import TimedOperation, find_order_violations
 from swoosh.outcome import Code
@@ -23,21 +23,31 @@ STATE_DEPENDENT_REFUSALS = frozenset(
         *(Code.HLC_TIE, Code.HLC_SKEW, Code.PAUSED, Code.NOT_LICENSED, Code.WRONG_PHASE, Code.GUARD_REJECTED),
     }
 )
-"""Only a confirmed leader gives these refusals. Each is also a linearizable read of HEAD."""
+"""Lists the refusal codes that depend on a project's current state.
+
+Only a confirmed leader gives these refusals, so each also counts as a linearizable read of the project's state hash
+(HEAD).
+"""
 TIME_DEPENDENT_REFUSALS = frozenset({Code.HLC_SKEW, Code.GUARD_REJECTED})
-"""These refusals depend on a time or a fact, so a later copy of the same request may be accepted."""
+"""Lists the refusal codes that depend on the time or on an outside fact.
+
+After such a refusal, a delayed duplicate of the same request may still be accepted.
+"""
 HEAD_DEPENDENT_REFUSALS = frozenset(
     {Code.UNKNOWN_PROJECT, Code.STALE_STATE, Code.PAUSED, Code.NOT_LICENSED, Code.WRONG_PHASE}
 )
-"""These refusals last until HEAD changes.
+"""Lists the refusal codes that stay valid until the project's state hash (HEAD) changes.
 
-So a late copy of the request cannot be accepted if it names HEAD, but can if it names a part of the state
-(docs/decisions/0038).
+After such a refusal, a delayed duplicate of the request cannot be accepted if the request is based on HEAD. It can be
+accepted if the request is based on only a part of the state (docs/decisions/0038).
 """
 
 
 class RunConditions(NamedTuple):
-    """Holds the conditions of the run, as they were passed to ``check_consistency``."""
+    """Holds the assumptions about a chaos run that decide what counts as a violation.
+
+    ``check_consistency`` documents the fields, which are its parameters.
+    """
 
     converged: bool
     skew_ms_max: int
@@ -64,7 +74,7 @@ class ProjectHistory:
         keys: Mapping[int, str] | None = None,
     ) -> None:
         self.name, self.events, self.conditions = name, events, conditions
-        self.whole, self.broken = split_intact_and_broken(copies)
+        self.whole, self.broken = split_intact_and_broken_chains(copies)
         self.chain = merge_record_copies(list(self.whole.values()))
         if keys:
             renamed = [replace(record, idem_key=keys.get(record.seq, record.idem_key)) for record in self.chain.records]
@@ -74,8 +84,11 @@ class ProjectHistory:
         self.accepted = [attempt for attempt in self.attempts if attempt.verdict is ProposalVerdict.ACCEPTED]
 
     @property
-    def is_readable(self) -> bool:
-        """Return whether there is a chain to compare the history with."""
+    def has_readable_chain(self) -> bool:
+        """Return whether the project's records can be compared with the callers' history.
+
+        They cannot if every node's copy is broken.
+        """
         return bool(self.whole) or not self.broken
 
     @cached_property
@@ -106,9 +119,10 @@ class ProjectHistory:
 
     @cached_property
     def read_operations(self) -> list[TimedOperation]:
-        """Return the reads, and the refusals that show a state.
+        """Return the project's reads as timed operations. Refusals that reveal a state hash count as reads too.
 
-        A state from before the chain's base counts as old, and proves nothing about other operations.
+        A read of a state that precedes the oldest stored record counts as old, and proves nothing about other
+        operations.
         """
         found = []
         for event in self.events:
@@ -126,7 +140,9 @@ class ProjectHistory:
 
     @cached_property
     def write_operations(self) -> list[TimedOperation]:
-        """Return the proposals that have a position in the chain."""
+        """Return, as timed operations, the proposals that were applied and so have a position in the chain of
+        records.
+        """
         attempts: dict[ProposalIdentity, list[Attempt]] = {}
         for attempt in filter(self.may_be_applied, self.attempts):
             attempts.setdefault(identify_attempt(attempt), []).append(attempt)
@@ -143,13 +159,13 @@ class ProjectHistory:
 
     @cached_property
     def misordered_pairs(self) -> list[tuple[TimedOperation, TimedOperation]]:
-        """Return each pair (later, earlier) where the second ended before the first began, but follows it in the
-        chain.
+        """Return each pair of operations (later, earlier) in which ``earlier`` ended before ``later`` began,
+        although the chain of records has them in the opposite order.
         """
         return list(find_order_violations([*self.write_operations, *self.read_operations]))
 
     def may_be_applied(self, attempt: Attempt) -> bool:
-        """Return whether the attempt may be in the chain, judging by its response."""
+        """Return whether the response to ``attempt`` leaves it possible that the cluster applied the proposal."""
         if attempt.verdict is not ProposalVerdict.REFUSED:
             return attempt.verdict in (ProposalVerdict.ACCEPTED, ProposalVerdict.UNKNOWN)
         record = self.held.get(attempt.key)

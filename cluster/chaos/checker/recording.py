@@ -1,6 +1,7 @@
-"""Collects the callers' history and the nodes' records for the checker, and stores both on disk.
+"""Collects the callers' history and the nodes' records for the consistency checker, and stores both on disk.
 
-Nothing is judged here (see history.py), so a failed run can be judged again.
+This module only records, and checks nothing (see history.py). So a failed chaos run can be checked again from its
+files.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ RECORDS_PER_PAGE = 1_000
 
 
 class _RecordsRemovedError(Exception):
-    """Signals that the records before ``first_seq`` were removed."""
+    """Signals that a node has removed a project's records before the sequence number ``first_seq``."""
 
     def __init__(self, first_seq: int) -> None:
         self.first_seq = first_seq
@@ -46,7 +47,7 @@ class HistoryJournal:
 
 
 def read_history(path: Path) -> list[HistoryEvent]:
-    """Read the events that a journal has written to the file."""
+    """Read the history events that a ``HistoryJournal`` has written to the file ``path``."""
     with path.open("rb") as file:
         return [msgspec.json.decode(line, type=HistoryEvent) for line in file]
 
@@ -67,7 +68,7 @@ def write_dumps(dumps: Mapping[str, NodeDump], directory: Path) -> None:
 
 
 def read_dumps(directory: Path) -> dict[str, NodeDump]:
-    """Read the records that ``write_dumps`` has written."""
+    """Read each node's records from ``directory``, where ``write_dumps`` has written them."""
     return {
         node.name: {project.name: project.read_bytes() for project in sorted(node.iterdir())}
         for node in sorted(directory.iterdir())
@@ -77,9 +78,10 @@ def read_dumps(directory: Path) -> dict[str, NodeDump]:
 async def fetch_node_records(
     endpoint: str, index: int, only: Sequence[str] | None = None, token: str | None = None
 ) -> dict[str, bytes]:
-    """Fetch the WAL of every project, or of those in ``only``, from one node once it has applied ``index``.
+    """Fetch the write-ahead log (WAL) records of every project from the node at ``endpoint``, once the node has applied
+    the log entry ``index``. If ``only`` is given, fetch only the projects that it names.
 
-    Each WAL begins after the records that were removed.
+    If a project's old records were removed, its result begins with the oldest remaining record.
     """
     transport = HttpTransport(bearer=token)
 

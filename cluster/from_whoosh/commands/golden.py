@@ -1,5 +1,5 @@
-"""Implements ``swoosh golden``, which records the responses of a running WHOOSH and compares another system's
-responses with them.
+"""Implements ``swoosh golden``, which records the responses of a running WHOOSH, and compares the responses of
+another system, such as a SWOOSH cluster, with that recording.
 """
 
 from __future__ import annotations
@@ -31,14 +31,16 @@ REQUEST_TIMEOUT_SECONDS = 30.0
 RATE_LIMIT_WAIT_MAX_SECONDS = 120.0
 """Limits the total time that one request waits while the server responds with 429 Too Many Requests."""
 DEFAULT_RETRY_AFTER_SECONDS = 5.0
-"""A request waits this long if a 429 response names no delay."""
+"""Is the time to wait before a retry if a 429 Too Many Requests response names no delay."""
 EXISTING_FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 T = TypeVar("T")
 
 
 def validate_output_path(_: click.Context, __: click.Parameter, path: Path | None) -> Path | None:
-    """Check that the file's folder exists, before the command fetches the content for the file."""
+    """Check that the folder of the output file ``path`` exists, so that the command fails before it fetches the
+    file's content.
+    """
     if path is not None and not path.parent.is_dir():
         raise click.BadParameter(f"there is no folder {path.parent}; make it first")
     return path
@@ -90,7 +92,7 @@ def compare(file: Path, url: str, mask: str, token: str | None) -> None:
 
     try:
         captured = captures.parse_exchanges(read_user_file(file))
-        hidden = captures.parse_mask(read_json_object(mask, "--mask"))
+        hidden = captures.parse_field_mask(read_json_object(mask, "--mask"))
     except Malformed as error:
         exit_with_error(str(error))
     exit_if_nothing_to_check(captured, f"{file} holds no answer")
@@ -120,11 +122,10 @@ async def _run_with_sender(
 async def open_request_sender(
     url: str, token: str | None, extra: Mapping[str, str] = MappingProxyType({})
 ) -> AsyncIterator[RequestSender]:
-    """Yield a function that sends requests, with extra headers, to the system at a URL.
+    """Yield a function that sends HTTP requests to the system at ``url``, with the ``extra`` headers.
 
-    Fail the command if a request gets no response.
-
-    If the system rate-limits a request, wait as long as it asks, and retry.
+    End the command if a request gets no response. If the system rate-limits a request, wait as long as the system asks,
+    and retry.
     """
     from cluster.from_whoosh.golden import HttpExchange
 
@@ -156,9 +157,10 @@ async def open_request_sender(
 
 
 def build_document_reader(ask: RequestSender, who: str) -> DocumentReader:
-    """Return a function that reads JSON documents from a system, for `cluster.from_whoosh.legacy`.
+    """Return a function that reads JSON documents from WHOOSH's API through the request sender ``ask``, for
+    `cluster.from_whoosh.legacy`.
 
-    Its error messages begin with ``who``.
+    ``who`` names the system that is read, and begins the function's error messages.
     """
     from cluster.from_whoosh.golden import HttpExchange
     from cluster.from_whoosh.legacy import WhooshReadError, parse_whoosh_response

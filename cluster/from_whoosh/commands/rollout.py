@@ -58,7 +58,7 @@ def status(connection: CommandConnection) -> None:
             for part, seen in rollout_status["comparison"].items()
         ]
         print_table(STATUS_COLUMNS, rows)
-        click.echo(f"WHOOSH: {_describe_whoosh(rollout_status)}")
+        click.echo(f"WHOOSH: {_describe_replaced_whoosh(rollout_status)}")
         click.echo(f"Plan: {rollout_status['plan']['number'] if rollout_status['plan'] else 'none signed'}")
         if rollout_status["bypass_until_ms"]:
             click.echo(f"Bypass: everything goes to WHOOSH until {format_timestamp(rollout_status['bypass_until_ms'])}")
@@ -105,7 +105,7 @@ def resume(connection: CommandConnection, plan: Path, key: Key) -> None:
     It signs and activates PLAN, a file that says when parts may be switched and what halts the rollout.
     """
     inputs = msgspec.to_builtins(_read_rollout_plan(plan))
-    report_outcome(connection, run_async_command(_submit_rollout_command(connection, key, "ROLLOUT_PLANNED", inputs)))
+    report_outcome(connection, run_async_command(_propose_rollout_step(connection, key, "ROLLOUT_PLANNED", inputs)))
 
 
 @rollout.command(epilog="Example: swoosh rollout switch council swoosh --key admin.pem")
@@ -147,21 +147,24 @@ def bypass(connection: CommandConnection, minutes: int, end: bool, key: Key) -> 
             now_ms = (await client.health())["consensus"]["clock_ms"]
         on = {"value": "on", "expires_ms": now_ms + minutes * MINUTE_MS}
         inputs = {"name": "bypass", **({"value": "off"} if end else on)}
-        return await _submit_rollout_command(connection, key, "FLAG_SET", inputs)
+        return await _propose_rollout_step(connection, key, "FLAG_SET", inputs)
 
     report_outcome(connection, run_async_command(ask()))
 
 
 def _is_rollout_complete(said: dict[str, Any]) -> bool:
-    """Return whether SWOOSH has replaced WHOOSH: it serves all callers, and every node reports that it has no
-    WHOOSH.
+    """Return whether the rollout status ``said`` shows that SWOOSH has fully replaced WHOOSH: SWOOSH serves all
+    callers, and no node is configured with a WHOOSH any more.
     """
     is_alone = not said["replaces"] and said["calls"].get("nodes") == said["calls"].get("missing") == []
     return is_alone and said["plan"] is not None and set(said["routes"].values()) == {"swoosh"}
 
 
-def _describe_whoosh(said: dict[str, Any]) -> str:
-    """Return the URL of the WHOOSH that is being replaced, or explain why there is none."""
+def _describe_replaced_whoosh(said: dict[str, Any]) -> str:
+    """Return the URL of the WHOOSH that is being replaced, according to the rollout status ``said``.
+
+    If the responding node has no such URL, return a text that explains why.
+    """
     if said["replaces"]:
         return str(said["replaces"])
     if _is_rollout_complete(said):
@@ -179,12 +182,12 @@ async def _fetch_rollout_status(connection: CommandConnection) -> dict[str, Any]
     return found
 
 
-async def _submit_rollout_command(
+async def _propose_rollout_step(
     connection: CommandConnection, key: Key, transition: str, inputs: dict[str, Any]
 ) -> Outcome:
-    """Submit a command that needs statechart 2.
+    """Propose a ``transition`` of the rollout, which needs statechart 2, and return the outcome.
 
-    Fail if the cluster runs statechart 1, which lacks the command or interprets it differently.
+    End the command if the cluster runs statechart 1, which lacks the transition or interprets it differently.
     """
     async with connection.create_client() as client:
         if "ROLLOUT_PLANNED" not in (await fetch_active_chart(client)).cluster.transitions:

@@ -26,7 +26,11 @@ if TYPE_CHECKING:
 
 
 REPLAY_COMPARISON_ROUNDS = 3
-"""The first round finds the differences, the second counts them, and the third confirms that no others follow."""
+"""Is the number of comparison rounds that `swoosh shadow replay` runs against WHOOSH.
+
+The first round finds the differences, the second counts them, and the third confirms that no further differences
+follow.
+"""
 
 html_option = click.option(
     "--html",
@@ -55,7 +59,7 @@ def report(connection: CommandConnection, html: Path | None) -> None:
         async with connection.create_client() as client:
             return msgspec.convert(await client.get("/shadow/report"), ComparisonRecord)
 
-    _output_report(run_async_command(read()), html, as_json=connection.is_json_output)
+    _output_comparison_report(run_async_command(read()), html, as_json=connection.is_json_output)
 
 
 @shadow.command(epilog="Example: swoosh shadow replay requests.jsonl http://whoosh:8800")
@@ -76,7 +80,7 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
     from cluster.from_whoosh.comparison import GRACE_PERIOD_MS, ShadowComparison
     from cluster.from_whoosh.copies import MirroredRequest, translate_request
     from cluster.from_whoosh.record import ComparisonRecord
-    from cluster.providers.whoosh_settings import CLOSED
+    from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS
     from cluster.runtime.clock import SystemClock
 
     async def compare(requests: list[golden.HttpExchange]) -> ComparisonRecord:
@@ -89,7 +93,7 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
             at_ms = each.at_ms or now_ms - (len(requests) - number) * GRACE_PERIOD_MS
             copy = MirroredRequest(at_ms, each.method, each.path, each.body.encode())
             try:
-                event = translate_request(copy, CLOSED) if copy.may_change_projects else None
+                event = translate_request(copy, DISABLED_WHOOSH_SETTINGS) if copy.may_change_projects else None
                 comparison.add_events([event] if event else [])
             except Malformed as error:
                 comparison.record = comparison.record.with_unmapped_request(
@@ -106,12 +110,12 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
         exit_with_error(f"{file}: {error}")
     exit_if_nothing_to_check(requests, f"{file} holds no request")
     record = run_async_command(compare(requests))
-    _output_report(record, html, as_json=output == "json")
+    _output_comparison_report(record, html, as_json=output == "json")
     if not record.compared_count:
         exit_with_error(f"nothing was compared: none of the {len(requests)} requests in {file} changed a project")
 
 
-def _output_report(record: ComparisonRecord, html: Path | None, *, as_json: bool) -> None:
+def _output_comparison_report(record: ComparisonRecord, html: Path | None, *, as_json: bool) -> None:
     from cluster.from_whoosh import report as pages
     from cluster.runtime.clock import SystemClock
 
@@ -123,7 +127,7 @@ def _output_report(record: ComparisonRecord, html: Path | None, *, as_json: bool
     elif as_json:
         print_json(record)
     else:
-        print_message(pages.format_verdict(record, now_ms))
+        print_message(pages.format_comparison_verdict(record, now_ms))
         for columns, rows in pages.build_report_tables(record):
             print_table(columns, rows)
             click.echo()

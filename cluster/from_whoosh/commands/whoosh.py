@@ -54,18 +54,19 @@ def take(
 
     to = move.TaskDestination.BOARD if briefs is None else move.TaskDestination.BRIEF
     results = run_async_command(_copy_missing_data(connection, url, whoosh_token, to, dry_run=dry_run))
-    _print_results(connection, results)
+    _print_migration_results(connection, results)
     if briefs is not None and not dry_run:
         with exit_on_storage_error():
             briefs.mkdir(parents=True, exist_ok=True)
             for project_id, text in move.build_design_briefs(results).items():
                 _write_brief(briefs / f"{project_id}.md", text)
-    _fail_if_refused(results)
+    _exit_if_steps_refused(results)
 
 
 def _write_brief(path: Path, text: str) -> None:
-    """Write a brief unless the file exists with different content, because a person may have edited it since the
-    last import.
+    """Write the Design Brief ``text`` to ``path``.
+
+    Leave an existing file with different content alone, because a person may have edited it since the last import.
     """
     if path.exists() and read_user_file(path) != text:
         print_message(f"{path} is left as it is; delete it to have it written anew")
@@ -89,16 +90,17 @@ def hand_back(connection: CommandConnection, url: str, dry_run: bool, whoosh_tok
     results = run_async_command(
         _copy_missing_data(connection, url, whoosh_token, move.TaskDestination.WHOOSH, dry_run=dry_run)
     )
-    _print_results(connection, results)
-    _fail_if_refused(results)
+    _print_migration_results(connection, results)
+    _exit_if_steps_refused(results)
 
 
 async def _copy_missing_data(
     connection: CommandConnection, url: str, whoosh_token: Path | None, to: TaskDestination, *, dry_run: bool
 ) -> StepResults:
-    """Copy to the destination the data that only the other system has. Return the result of each step.
+    """Copy the projects, councils and tasks that only one system has between the WHOOSH at ``url`` and the cluster, in
+    the direction that ``to`` gives. Return the result of each copy step.
 
-    If the copy fails, first print the steps that are done.
+    If the copy fails, print the steps that are done before raising the error.
     """
     from cluster.from_whoosh import move
     from cluster.from_whoosh.legacy import WhooshReadError
@@ -133,14 +135,14 @@ async def _copy_missing_data(
                 )
         except BaseException as error:  # also if the user interrupts it
             if results:
-                _print_results(connection, results)
+                _print_migration_results(connection, results)
             if isinstance(error, WhooshReadError):
                 exit_with_error(str(error))
             raise
     return results
 
 
-def _print_results(connection: CommandConnection, results: StepResults) -> None:
+def _print_migration_results(connection: CommandConnection, results: StepResults) -> None:
     rows = [(step.project, step.what, step.becomes, result) for step, result in results.items()]
     if connection.is_json_output:
         print_json([dict(zip(map(str.lower, RESULT_COLUMNS), row, strict=True)) for row in rows])
@@ -150,8 +152,8 @@ def _print_results(connection: CommandConnection, results: StepResults) -> None:
         print_message("nothing is missing")
 
 
-def _fail_if_refused(results: StepResults) -> None:
-    """Fail if a step was refused."""
+def _exit_if_steps_refused(results: StepResults) -> None:
+    """End the command with an error if the destination refused any of the copy steps in ``results``."""
     refused = sum(result.startswith("refused") for result in results.values())
     if refused:
         exit_with_error(f"{refused} of {len(results)} steps were refused; mend their causes and run the command again")

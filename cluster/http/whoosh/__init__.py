@@ -1,8 +1,8 @@
-"""Serves WHOOSH's routes, for callers that know nothing of transitions, keys and hashes.
+"""Serves the API of WHOOSH, SWOOSH's predecessor, for callers that know nothing of transitions, keys and hashes.
 
-Each request becomes a read, or at most one transition on behalf of its caller. The remaining routes respond with 501
-(docs/whoosh.md). `adapter` has the code that all routes share. The other modules interpret the requests, one module for
-each kind of object. Rules that guards apply must not be repeated here.
+Each supported request becomes a read, or at most one transition on behalf of its caller. Unsupported routes respond
+with 501 (docs/whoosh.md). The module `adapter` has the code that all routes share. The other modules interpret the
+requests, one module for each kind of object. Rules that the statechart's guards enforce must not be repeated here.
 """
 
 from __future__ import annotations
@@ -15,14 +15,16 @@ from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import health
 from cluster.http.access import authorise_caller
 from cluster.http.whoosh import agents, councils, ingest, projects, reading, tasks, teams, unserved, webhooks
-from cluster.node.indexes import ProjectIndex, TasksByStatus
+from cluster.node.indexes import ProjectIndex, TaskStatusIndex
 from cluster.node.node import Node
 
 
 def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
-    """Give the application the indexes and locks of these routes."""
+    """Store in ``app`` the indexes and locks that WHOOSH's routes use, and have ``node`` keep the indexes up to
+    date.
+    """
     app[reading.PROJECT_INDEX] = ProjectIndex(node.machine, node.clock)
-    app[tasks.TASK_STATUS_INDEX] = TasksByStatus(node.machine, node.clock)
+    app[tasks.TASK_STATUS_INDEX] = TaskStatusIndex(node.machine, node.clock)
     app[webhooks.ISSUE_LOCKS], app[ingest.SOURCE_LOCKS] = WeakValueDictionary(), WeakValueDictionary()
     node.on_applied += [app[reading.PROJECT_INDEX].on_applied, app[tasks.TASK_STATUS_INDEX].on_applied]
 
@@ -33,26 +35,26 @@ def build_whoosh_routes() -> list[web.RouteDef]:
         web.post("/api/v1/projects", projects.post_project),
         web.get("/api/v1/projects", projects.get_projects),
         web.get("/api/v1/projects/{id}", projects.get_project),
-        web.post("/api/v1/opportunities/council", councils.post_opportunity),
+        web.post("/api/v1/opportunities/council", councils.post_council_opportunity),
         web.get("/api/v1/councils/{id}", councils.get_council),
-        web.get("/api/v1/councils/{id}/artifacts", councils.get_artifacts),
-        web.post("/api/v1/councils/{id}/claims", councils.post_claim),
+        web.get("/api/v1/councils/{id}/artifacts", councils.get_council_artifacts),
+        web.post("/api/v1/councils/{id}/claims", councils.post_role_claim),
         web.get("/api/v1/tasks", tasks.get_tasks),
         web.post("/api/v1/tasks/ingest", ingest.post_ingest),
         web.get("/api/v1/tasks/{id}", tasks.get_task),
-        web.post("/api/v1/tasks/{id}/claim", tasks.post_claim),
-        web.post("/api/v1/tasks/{id}/complete", tasks.post_complete),
-        web.post("/api/v1/tasks/{id}/review", tasks.post_review),
+        web.post("/api/v1/tasks/{id}/claim", tasks.post_task_claim),
+        web.post("/api/v1/tasks/{id}/complete", tasks.post_task_completion),
+        web.post("/api/v1/tasks/{id}/review", tasks.post_task_review),
         *(web.post(f"/webhooks/{forge}", webhooks.post_webhook) for forge in WEBHOOK_READERS),
         web.get("/api/v1/teams/{id}", teams.get_team),
-        web.get("/api/v1/teams/{id}/activity", teams.get_activity, allow_head=False),
-        web.post("/api/v1/teams/{id}/submissions", teams.post_submission),
-        web.post("/api/v1/agents/register", agents.post_register),
-        web.post("/api/v1/agents/{id}/status", agents.post_status),
+        web.get("/api/v1/teams/{id}/activity", teams.stream_team_activity, allow_head=False),
+        web.post("/api/v1/teams/{id}/submissions", teams.post_team_submission),
+        web.post("/api/v1/agents/register", agents.post_agent_registration),
+        web.post("/api/v1/agents/{id}/status", agents.post_agent_status),
         web.get("/api/v1/agents", agents.get_agents),
         web.get("/api/v1/bootstrap-peers", agents.get_bootstrap_peers),
         web.get("/api/v1/topology", agents.get_topology),
-        web.get("/api/v1/assignments/{agent}", agents.get_assignment),
+        web.get("/api/v1/assignments/{agent}", agents.get_agent_assignment),
         web.get("/api/v1/status", health.get_health),
         web.get("/admin/health/details", get_health_details),
         *unserved.build_unserved_routes(),

@@ -1,11 +1,12 @@
-"""Turns a request on a route of WHOOSH into a transition on behalf of its caller, or rarely into two.
+"""Turns a request on a route of WHOOSH into a transition on behalf of its caller, or rarely into two transitions.
 
-All routes share these steps: identify the caller, read the body, work out what it means for the project's current
-state, and sign a proposal for the caller. From there on, it is a proposal like any other.
+All routes share these steps: identify the caller, read the body, work out what the request means for the project's
+current state, and sign a proposal for the caller. The signed proposal is then handled like any other.
 
-Callers send no idempotency key, so one is derived from the method, path, caller, body and *generation*. The generation
-is the part of the project's state that tells a retry from a new request. A repeated request gets its first response,
-from any node. This module must never respond from uncommitted state, and never propose one request under two keys.
+Callers send no idempotency key, so a key is derived from the method, path, caller, body and *generation*. The
+generation is the part of the project's state that tells a retry from a new request. A repeated request gets its first
+response, from any node. This module must never respond from uncommitted state, and never propose one request under two
+keys.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from cluster.http.request import NODE_APP_KEY, get_request_context, get_request_
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.provider import ProposalRetry
-from cluster.providers.whoosh_settings import PREFIX
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.security.bearer_tokens import BearerCaller
 from swoosh import limits, state, windows
 from swoosh.errors import Malformed
@@ -38,9 +39,12 @@ from swoosh.state import Project, ProjectRegions
 PROPOSAL_ATTEMPTS_MAX = 64
 BOOT_WAIT_SECONDS = 2.0
 EPOCHS_SEARCHED_MAX = 256
-"""If a request's generation is an epoch, a retry finds its first response for this many steps of the region."""
+"""Limits how many past epochs of a region are searched for the first response to a retried request.
+
+The limit applies to requests whose idempotency key is derived from the region's epoch.
+"""
 _ANY_WINDOW_ID = "any"
-"""A proposal names this window where windows are always open, since any name will do."""
+"""A proposal uses this window id in a cluster whose windows are always open, where every window id is accepted."""
 
 IdempotencyGeneration = tuple[int | str, ...]
 
@@ -56,7 +60,7 @@ class WhooshRequest(NamedTuple):
     @property
     def agent_id(self) -> str:
         """Return the id of the agent on whose behalf the request is made."""
-        return self.principal.removeprefix(PREFIX)
+        return self.principal.removeprefix(WHOOSH_PRINCIPAL_PREFIX)
 
 
 class TransitionIntent(NamedTuple):
@@ -89,8 +93,9 @@ class TransitionIntent(NamedTuple):
 class AlreadyDone(NamedTuple):
     """Says that the project is already in the requested state, so there is nothing to propose.
 
-    If this very request caused that state, in one of the ``generations``, it gets its first response again. ``says``
-    and ``asked`` mean the same as in ``TransitionIntent``.
+    ``generations`` lists the values from which the request's idempotency key may have been derived earlier. If the same
+    request was applied under such a key, it gets its first response again. ``says`` holds the extra fields of the
+    response, and ``asked`` holds the caller's own values that go into the idempotency key.
     """
 
     says: Mapping[str, Any]
@@ -100,7 +105,10 @@ class AlreadyDone(NamedTuple):
 
 RequestDecision = TransitionIntent | AlreadyDone | web.Response
 IntentResolver = Callable[[Project], RequestDecision]
-"""Works out what a request means for a project. If it returns a response, the request is refused or ignored."""
+"""Works out which transition a request stands for, given the project's state.
+
+If the function returns an HTTP response instead, the request is refused or ignored.
+"""
 
 
 # --- reading a request ------------------------------------------------------------------------------------------------
@@ -115,7 +123,7 @@ async def read_whoosh_request(request: web.Request, *roles: str) -> WhooshReques
     """
     caller = authorise_caller(request, *roles)
     body = await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
-    return WhooshRequest(caller, PREFIX + caller.name, body, lenient.parse(body))
+    return WhooshRequest(caller, WHOOSH_PRINCIPAL_PREFIX + caller.name, body, lenient.parse_json_object(body))
 
 
 async def read_agent_request(request: web.Request, named: str = "") -> WhooshRequest:
@@ -131,7 +139,7 @@ async def read_agent_request(request: web.Request, named: str = "") -> WhooshReq
     agent_in_body = lenient.get_text(
         call.document, "agent_id", "agent", "id", "agent_name", max_chars=limits.NAME_CHARS_MAX
     )
-    return call._replace(principal=PREFIX + resolve_acting_agent(call.caller, named or agent_in_body))
+    return call._replace(principal=WHOOSH_PRINCIPAL_PREFIX + resolve_acting_agent(call.caller, named or agent_in_body))
 
 
 def resolve_acting_agent(caller: BearerCaller, agent: str) -> str:
@@ -142,8 +150,8 @@ def resolve_acting_agent(caller: BearerCaller, agent: str) -> str:
         Malformed: No agent is named, or the name is not valid.
     """
     found = agent or caller.agent
-    if not found or not lenient.is_name(PREFIX + found):
-        most = limits.NAME_CHARS_MAX - len(PREFIX)
+    if not found or not lenient.is_valid_name(WHOOSH_PRINCIPAL_PREFIX + found):
+        most = limits.NAME_CHARS_MAX - len(WHOOSH_PRINCIPAL_PREFIX)
         raise Malformed(f"agent_id: expected 1 to {most} printable ASCII characters without spaces, got {found[:80]!r}")
     if caller.agent and caller.agent != found:
         raise HttpAccessDenied(
@@ -164,15 +172,15 @@ async def propose_and_respond(
     is_current: bool = False,
     optimistic: bool = False,
 ) -> web.Response:
-    """Propose the transition of a request once, and return the response.
+    """Propose the transition that ``intent_for`` derives from a request and the project's state, so that it is applied
+    at most once. Return the HTTP response.
 
-    If the project has changed meanwhile, work the transition out again.
+    If the project has changed meanwhile, derive the transition again.
 
-    ``is_current`` says that the caller has just done a linearizable read, so the first attempt needs none.
-
-    With ``optimistic``, the first attempt uses this node's state without such a read. That is only for a transition
-    that names the hash of all the state it was derived from, which the leader refuses if it is stale. An outcome that
-    the leader has not checked in this way, such as that of a retry, is worked out again after a read.
+    ``is_current`` says that the caller has just done a linearizable read, so the first attempt needs no such read. With
+    ``optimistic``, the first attempt uses this node's state without a linearizable read. Use ``optimistic`` only for a
+    transition that names the hash of all the state that it was derived from, because the leader refuses a stale hash.
+    If the leader has not checked that hash, as with a retried request, the transition is derived again after a read.
     """
     node = request.app[NODE_APP_KEY]
     get_request_context(request).project = project_id
@@ -221,9 +229,10 @@ def _is_decided_by_idempotency_key(answer: Answer) -> bool:
 
 
 async def _wait_for_project_boot(request: web.Request, project_id: str) -> bool:
-    """Wait until a new project accepts steps, since callers use it as soon as they have created it.
+    """Wait until a new project has left its BOOT phase and accepts steps, since callers use a project as soon as they
+    have created it.
 
-    Return False if that takes too long, or if there is no license.
+    Return True once it has. Return False if the wait takes too long, or if the cluster has no active license.
     """
     node = request.app[NODE_APP_KEY]
     until = min(get_request_deadline(request), node.clock.monotonic() + BOOT_WAIT_SECONDS)
@@ -242,8 +251,12 @@ async def _wait_for_project_boot(request: web.Request, project_id: str) -> bool:
 def build_duplicate_response(
     request: web.Request, call: WhooshRequest, project_id: str, done: AlreadyDone
 ) -> web.Response:
-    """Respond with the recorded outcome of the request. If another request has done the same, just report success."""
-    if (first := find_first_response(request, call, project_id, done)) is not None:
+    """Build the response to a request whose effect already exists.
+
+    If the same request was applied before, respond with its recorded outcome. If another request had the same effect,
+    just report success.
+    """
+    if (first := find_recorded_response(request, call, project_id, done)) is not None:
         return first
     project = request.app[NODE_APP_KEY].machine.project(project_id) or state.build_absent_project(project_id)
     return responses.build_ok_response(
@@ -251,10 +264,13 @@ def build_duplicate_response(
     )
 
 
-def find_first_response(
+def find_recorded_response(
     request: web.Request, call: WhooshRequest, project_id: str, done: AlreadyDone
 ) -> web.Response | None:
-    """Return the response that this request got in one of the generations, or None if it was applied in none."""
+    """Return the response that the same request got when it was first applied, or None if no such outcome is recorded.
+
+    The outcome is looked up under the idempotency key for each of ``done.generations``.
+    """
     for generation in done.generations:
         for key in dict.fromkeys(
             _derive_idempotency_key(request, call, project_id, asked, generation) for asked in (done.asked, None)
@@ -281,7 +297,10 @@ def build_warnings_field(warnings: Sequence[str]) -> dict[str, Any]:
 async def _propose_once(
     request: web.Request, call: WhooshRequest, project_id: str, intent: TransitionIntent, *, in_log_time: bool
 ) -> Answer:
-    """Return the recorded outcome if the same request came before. Otherwise, propose it now."""
+    """Return the recorded outcome if the same request was applied before.
+
+    Otherwise, sign and submit a proposal for ``intent``, and return its outcome.
+    """
     node = request.app[NODE_APP_KEY]
     key = _derive_idempotency_key(request, call, project_id, intent.asked, intent.generation)
     # A caller may use its own key for two requests by mistake. The reducer notices, unless the inputs vary.
@@ -304,7 +323,7 @@ async def _propose_once(
         behalf=call.principal,
         in_log_time=in_log_time,
     )
-    admitted = await checks.check_documents(
+    admitted = await checks.check_documents_for_admission(
         request, partial(node.admission.check_proposal, signed_here=True), [document]
     )
     [answer] = await transition.submit_admitted_items(request, admitted)
@@ -331,12 +350,12 @@ def _derive_idempotency_key(
     asked: Mapping[str, Any] | None,
     generation: IdempotencyGeneration,
 ) -> str:
-    """Derive the idempotency key of a request.
+    """Derive the idempotency key of a request on a route of WHOOSH.
 
-    It is always hashed, so that no caller can use the key of another caller or of a node.
+    The key is always a hash, so that no caller can use the key of another caller or of a node.
 
-    If the inputs vary, the reducer cannot see whether a caller used its own key twice, so the key then includes the
-    request.
+    If a transition's inputs vary between retries, the reducer cannot see whether a caller has used its own key for two
+    different requests. The derived key then also covers ``asked``, the values that the caller sent.
     """
     own = _get_proposal_header(request, "idem_key")
     what = ["body", compute_hex_digest("body", call.body), *generation] if own is None else ["key", own, asked]
@@ -350,7 +369,9 @@ def _get_proposal_header(request: web.Request, member: str) -> str | None:
 
 
 def _choose_window_id(request: web.Request, node: Node, project: Project, name: str) -> str:
-    """Return the window that the caller names, or else the one that is open for this transition."""
+    """Return the window id that the request's header names, or else the id of the window that is open for the
+    transition ``name``.
+    """
     shape = node.chart.get_statechart(project.id).transitions[name]
     stated = _get_proposal_header(request, "window_id")
     if stated is not None or shape.window is None or not isinstance(project.regions, ProjectRegions):

@@ -20,8 +20,8 @@ from cluster.http.whoosh import adapter, reading
 from cluster.http.whoosh.adapter import WhooshRequest
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.role_profiles import resolve_profile
-from cluster.providers.whoosh_settings import PREFIX, council_address, parse_base_url
+from cluster.providers.role_profiles import resolve_role_profile
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX, format_council_address, parse_base_url
 from swoosh import facts, limits, state
 from swoosh.facts import AgentPresenceFact, StoredFact
 from swoosh.hlc import format_timestamp
@@ -33,15 +33,16 @@ AgentFactBuilder = Callable[[StoredFact | None], dict[str, Any]]
 """Builds the new content of an agent's fact from the stored fact."""
 
 
-async def post_register(request: web.Request) -> web.Response:
-    """Register an agent with its capabilities and address. Respond with 201 if it is new, and with 200 if it was
-    known.
+async def post_agent_registration(request: web.Request) -> web.Response:
+    """Register an agent with its capabilities and address.
+
+    Respond with 201 if the agent is new, and with 200 if it was already registered.
     """
     call = await adapter.read_agent_request(request)
     return await _record_alive_and_respond(request, call, lambda _: build_registration_fact(call))
 
 
-async def post_status(request: web.Request) -> web.Response:
+async def post_agent_status(request: web.Request) -> web.Response:
     """Record that the agent is alive, and store its status as one word."""
     call = await adapter.read_agent_request(request, request.match_info["id"])
     status = lenient.get_text(call.document, "status", "state", max_chars=limits.NAME_CHARS_MAX)
@@ -72,12 +73,12 @@ async def _record_alive_and_respond(
 
 
 async def record_agent_activity(request: web.Request, call: WhooshRequest) -> web.Response | None:
-    """Record that an agent is alive, because it has sent this request.
+    """Record that the agent that has sent this request is alive.
 
-    Return an error response if that is not possible now.
+    Return None, or an error response if the cluster cannot record the fact now.
 
-    The agent need not have registered, since WHOOSH found agents by itself. Without a fact, the leader would release
-    its claims at once.
+    The agent need not have registered, because WHOOSH discovered agents without a registration. Without a fact about
+    the agent, the leader would release the agent's claims at once.
     """
 
     def content(held: StoredFact | None) -> dict[str, Any]:
@@ -89,7 +90,9 @@ async def record_agent_activity(request: web.Request, call: WhooshRequest) -> we
 
 
 def is_activity_recorded(node: Node, call: WhooshRequest) -> bool:
-    """Return whether this node's state shows that `record_agent_activity` has nothing to record."""
+    """Return whether this node's state already has a fresh fact about the calling agent, so that
+    `record_agent_activity` would have nothing to record.
+    """
     fact = _get_agent_fact(node, call.principal)
     return (
         fact is not None
@@ -99,11 +102,12 @@ def is_activity_recorded(node: Node, call: WhooshRequest) -> bool:
 
 
 def _extract_endpoint_field(node: Node, call: WhooshRequest) -> dict[str, str]:
-    """Return the field `endpoint` of a request, if agents are discovered.
+    """Return the request's field `endpoint` as a dict to merge into the agent's fact.
 
-    It tells the leader whose health it can check at that address.
+    The field tells the leader at which address it can check the agent's health.
 
-    Ignore an endpoint that would get the fact refused.
+    Return an empty dict if the discovery of agents is turned off, or if the endpoint is missing or would get the fact
+    refused.
     """
     base = parse_base_url(lenient.get_text(call.document, "endpoint")) if node.config.whoosh.discover else None
     if base is None or len(base) > limits.ADDRESS_CHARS_MAX or node.secret_check.scanner.scan(base):
@@ -119,13 +123,13 @@ def _is_fact_fresh(node: Node, held: StoredFact) -> bool:
 async def _submit_agent_fact(
     request: web.Request, call: WhooshRequest, content_of: AgentFactBuilder, tries: int = 4
 ) -> tuple[StoredFact | None, Answer | None]:
-    """Submit a fact about an agent.
+    """Submit a fact about the calling agent, with the content that ``content_of`` builds from the stored fact.
 
-    Return the previous fact and the outcome. The outcome is None if the previous fact has the same content and is still
-    fresh.
+    Return the previous fact and the outcome. The outcome is None if nothing was submitted, because the previous fact
+    has the same content and is still fresh.
 
-    The fact is refused if another request of the agent came first. It is then built again from the fact that the other
-    request stored.
+    The new fact is refused if a concurrent request of the same agent has stored its fact first. The content is then
+    built again from that stored fact, with at most ``tries`` attempts in all.
     """
     node = request.app[NODE_APP_KEY]
     missing = await node.reader.read("linearizable", get_request_deadline(request))
@@ -136,7 +140,9 @@ async def _submit_agent_fact(
     if previous_fact is not None and previous_fact.body == body and _is_fact_fresh(node, previous_fact):
         return previous_fact, None
     item = node.signer.sign_fact(AGENT_FACT_KIND, call.principal, body, lives_ms=life_ms)
-    [admitted] = await checks.check_documents(request, node.admission.check_fact, [msgspec.json.decode(item.sent)])
+    [admitted] = await checks.check_documents_for_admission(
+        request, node.admission.check_fact, [msgspec.json.decode(item.sent)]
+    )
     [answer] = await transition.submit_admitted_items(request, [admitted])
     if tries > 1 and isinstance(answer, Refused) and answer.code is Code.FACT_REFUSED:
         return await _submit_agent_fact(request, call, content_of, tries - 1)
@@ -174,7 +180,10 @@ async def get_agents(request: web.Request) -> web.Response:
 
 @reading.wrap_read_handler
 async def get_bootstrap_peers(request: web.Request) -> web.Response:
-    """Respond with the agents that gave an address, as entry points to the mesh."""
+    """Respond with the online agents that have registered an address.
+
+    Other agents use them as entry points to the agents' peer-to-peer network.
+    """
     return responses.build_ok_response({"bootstrap_peers": _list_bootstrap_peers(request.app[NODE_APP_KEY])})
 
 
@@ -194,13 +203,13 @@ async def get_topology(request: web.Request) -> web.Response:
 
 
 @reading.wrap_read_handler
-async def get_assignment(request: web.Request) -> web.Response:
-    """Respond with one agent's council roles, and the entry points to the mesh.
+async def get_agent_assignment(request: web.Request) -> web.Response:
+    """Respond with one agent's council roles, and the entry points to the agents' peer-to-peer network.
 
     Respond with 404 if the agent never registered.
     """
     node, agent = request.app[NODE_APP_KEY], request.match_info["agent"]
-    known = _get_agent_fact(node, PREFIX + agent)
+    known = _get_agent_fact(node, WHOOSH_PRINCIPAL_PREFIX + agent)
     if known is None:
         return responses.build_refusal_response(Code.NOT_FOUND, f"there is no agent {agent[:120]}")
     index = await reading.refresh_project_index(request)
@@ -226,8 +235,8 @@ def _build_assignment_row(node: Node, agent: str, project_id: str, role: str) ->
         "project_id": project_id,
         "council_id": project_id,
         "role_name": role,
-        "role_profile": resolve_profile(regions, role, node.config.whoosh.profiles).claim_fields,
-        "ucxl_address": council_address(project_id, agent, role),
+        "role_profile": resolve_role_profile(regions, role, node.config.whoosh.profiles).claim_fields,
+        "ucxl_address": format_council_address(project_id, agent, role),
     }
 
 

@@ -40,7 +40,9 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
     if missing is not None:
         return responses.build_outcome_response(missing)
     project_id = _find_project_with_old_id(node, event) or derive_brief_project_id(event)
-    wanted = councils.add_descriptions(node, build_brief_council(node.config.whoosh, node.signer.now_ms, event), "", {})
+    wanted = councils.add_name_and_role_descriptions(
+        node, build_council_request_from_brief(node.config.whoosh, node.signer.now_ms, event), "", {}
+    )
     response = await adapter.propose_and_respond(
         request, call, project_id, lambda project: projects.build_new_project_intent(project, wanted), is_current=True
     )
@@ -65,7 +67,11 @@ def derive_brief_project_id(event: IssueEvent) -> str:
 
 
 def _find_project_with_old_id(node: Node, event: IssueEvent) -> str | None:
-    """Return the id of the project that an earlier release created for this issue, under an id without a hash."""
+    """Return the id of the project that an earlier release of SWOOSH created for this issue, or None if there is no
+    such project.
+
+    Earlier releases never appended a hash to a project's id.
+    """
     project = node.machine.project(
         lenient.derive_project_id(f"{_get_repository_full_name(event).replace('/', '.')}-{event.number}")
     )
@@ -82,11 +88,10 @@ def _get_repository_full_name(event: IssueEvent) -> str:
     return (lenient.get_text(event.repository, "full_name") or name).lower()
 
 
-def build_brief_council(whoosh: WhooshSettings, now_ms: int, event: IssueEvent) -> CouncilRequest:
-    """Build the council request for an issue, with the configured core and optional roles.
+def build_council_request_from_brief(whoosh: WhooshSettings, now_ms: int, event: IssueEvent) -> CouncilRequest:
+    """Build the council request for a Design Brief issue, with the configured core and optional roles.
 
-    Raises:
-        Malformed: The issue is too long.
+    Raise ``Malformed`` if the issue's text is too long.
     """
     text = lenient.get_text(event.issue, "body", max_chars=limits.BRIEF_CHARS_MAX)
     optional = [name for name, profile in whoosh.profiles.items() if not profile.core]

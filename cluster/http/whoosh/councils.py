@@ -1,8 +1,9 @@
-"""Serves WHOOSH's routes for councils: opportunities, claims and status. A council has the id of its project.
+"""Serves WHOOSH's routes for councils: opportunities, role claims and status. A council has the id of its project.
 
-An opportunity creates its project with the roles if the project does not exist yet, and the leader does the rest. For a
-known project, it opens an election. Either way the cluster forms the council: the leader asks agents, and the members
-vote (cluster/node/automatic_votes.py). The response to a claim holds the profile of its role.
+An opportunity is a request to form a council. If its project does not exist yet, it creates the project with the
+requested roles. For an existing project, it opens an election. Either way the cluster forms the council: the leader
+asks agents to claim roles, and the cluster's members vote (cluster/node/automatic_votes.py). The response to a claim
+holds the profile of the claimed role.
 """
 
 from __future__ import annotations
@@ -22,11 +23,11 @@ from cluster.http.whoosh.adapter import (
     TransitionIntent,
     WhooshRequest,
 )
-from cluster.node.automatic_votes import build_council_inputs, formation_inputs
+from cluster.node.automatic_votes import build_council_inputs, build_formation_inputs
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.role_profiles import RoleProfile, owner_first, resolve_profile
-from cluster.providers.whoosh_settings import WhooshSettings, council_address, project_name
+from cluster.providers.role_profiles import RoleProfile, resolve_role_profile, sort_brief_owner_first
+from cluster.providers.whoosh_settings import WhooshSettings, format_council_address, get_project_name
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
@@ -40,10 +41,11 @@ _ROLE_LIST_FIELDS = ("core_roles", "roles", "planned_roles")
 
 
 class CouncilRequest(NamedTuple):
-    """Describes a council to form: its purpose, its roles, and until when agents are asked (milliseconds since 1970).
+    """Describes a council to form: its purpose, its roles, and the deadline until which agents are asked to claim roles
+    (milliseconds since 1970).
 
-    `late` is set if that time has passed, so that nobody would be asked. `warnings` name the values of the request that
-    are not stored.
+    `late` holds a reason for refusal if that deadline has passed, so that no agent would be asked. `warnings` name the
+    values of the request that are not stored.
     """
 
     brief: str
@@ -54,8 +56,10 @@ class CouncilRequest(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-async def post_opportunity(request: web.Request) -> web.Response:
-    """Propose PROJECT_CREATED for a new project, or COUNCIL_PROFILES_LOADED for a known one."""
+async def post_council_opportunity(request: web.Request) -> web.Response:
+    """Handle a request to form a council: propose PROJECT_CREATED for a new project, or COUNCIL_PROFILES_LOADED for
+    an existing project.
+    """
     call = await adapter.read_whoosh_request(request, "developer", "service")
     node, fields = request.app[NODE_APP_KEY], call.document
     project_id = lenient.derive_project_id(lenient.get_text(fields, "council_id", "project_id", "project_name", "name"))
@@ -77,22 +81,26 @@ def parse_council_with_descriptions(node: Node, project_id: str, said: Mapping[s
         role: descriptions.parse_role_description(role, each) for each in listed if (role := _read_role_name(each))
     }
     name = lenient.get_text(said, "project_name", "name")
-    return add_descriptions(node, wanted, "" if name == project_id else name, roles)
+    return add_name_and_role_descriptions(node, wanted, "" if name == project_id else name, roles)
 
 
-def add_descriptions(
+def add_name_and_role_descriptions(
     node: Node, wanted: CouncilRequest, name: str, roles: Mapping[str, CouncilRoleDescription]
 ) -> CouncilRequest:
-    """Return the council with its project's name and the descriptions of its ``roles``, as far as they can be stored.
+    """Return the council request ``wanted`` with the project's ``name`` and the descriptions in ``roles`` added, as far
+    as they can be stored.
 
-    The members of a council on the board read only the log. So it also gets what the role file says, and the brief's
-    owner as its first role.
+    If councils work on the task board, their members can read only the log. So the descriptions are then completed from
+    the node's role file, and the role that owns the brief is put first.
     """
     if node.machine.registry.setting("council_tasks") == TASKS_ON_BOARD:
         profiles = node.config.whoosh.profiles
         named = (*wanted.roles, *wanted.formation.optional_roles)
-        roles = {role: descriptions.complete(roles.get(role, CouncilRoleDescription(role)), profiles) for role in named}
-        required = owner_first(profiles.get(role, RoleProfile(role)) for role in wanted.roles)
+        roles = {
+            role: descriptions.complete_role_description(roles.get(role, CouncilRoleDescription(role)), profiles)
+            for role in named
+        }
+        required = sort_brief_owner_first(profiles.get(role, RoleProfile(role)) for role in wanted.roles)
         wanted = wanted._replace(roles=tuple(each.role_name for each in required))
     scanner = node.secret_check.scanner
     formation, warnings = descriptions.add_storable_descriptions(
@@ -114,7 +122,9 @@ def parse_council_request(whoosh: WhooshSettings, now_ms: int, said: Mapping[str
     )
     optional = {name for each in lenient.get_object_list(said, "optional_roles") if (name := _read_role_name(each))}
     optional |= set(lenient.get_text_list(said, "optional_roles", max_count=limits.ROLES_MAX))
-    optional |= {name for each in listed if lenient.is_false(each, "required") and (name := _read_role_name(each))}
+    optional |= {
+        name for each in listed if lenient.is_field_false(each, "required") and (name := _read_role_name(each))
+    }
     if not named and (unread := next((each for each in _ROLE_LIST_FIELDS if said.get(each)), None)):
         raise Malformed(f"{unread}: expected roles with a role_name, got {str(said[unread])[:80]}")
     roles = tuple(name for name in named if name not in optional) or _get_configured_core_roles(whoosh)
@@ -142,15 +152,17 @@ def _get_configured_core_roles(whoosh: WhooshSettings) -> tuple[str, ...]:
 
 def _read_role_name(role: Mapping[str, Any]) -> str:
     name = lenient.get_text(role, "role_name", "name", "role", max_chars=limits.NAME_CHARS_MAX)
-    if name and not lenient.is_name(name):
+    if name and not lenient.is_valid_name(name):
         raise Malformed(f"role_name: expected printable ASCII characters without spaces, got {name[:80]!r}")
     return name
 
 
 def _decide_opportunity(node: Node, project: Project, wanted: CouncilRequest) -> TransitionIntent | web.Response:
-    """Return the transition for the election that this request opens or has opened.
+    """Return the transition that opens the council election which the request ``wanted`` asks for, or a 409 response if
+    the project has electors of its own.
 
-    After another election, the same request opens a new one.
+    A retry refers to the election that the request has already opened. After a later election, the same request opens a
+    new election.
     """
     regions = as_project(project.regions)
     election = regions.council.election
@@ -164,7 +176,7 @@ def _decide_opportunity(node: Node, project: Project, wanted: CouncilRequest) ->
         )
     inputs, says = (
         build_council_inputs(node.machine.registry, wanted.roles, wanted.formation),
-        _build_response_fields(project.id, wanted),
+        _build_council_response_fields(project.id, wanted),
     )
     asked = _build_idempotency_content(project.id, wanted)
     return TransitionIntent("COUNCIL_PROFILES_LOADED", inputs, generation, repeats, says, asked=asked, late=wanted.late)
@@ -177,26 +189,29 @@ def build_creation_intent(
     repeats: tuple[IdempotencyGeneration, ...] = (),
 ) -> TransitionIntent:
     """Build the PROJECT_CREATED transition for a new project whose council the cluster forms."""
-    says, asked = _build_response_fields(project_id, wanted), _build_idempotency_content(project_id, wanted)
-    inputs = {**asked, "formation": formation_inputs(wanted.formation)}
+    says, asked = _build_council_response_fields(project_id, wanted), _build_idempotency_content(project_id, wanted)
+    inputs = {**asked, "formation": build_formation_inputs(wanted.formation)}
     return TransitionIntent(
         "PROJECT_CREATED", inputs, generation, repeats, says, created=True, asked=asked, late=wanted.late
     )
 
 
 def _build_idempotency_content(project_id: str, wanted: CouncilRequest) -> dict[str, Any]:
-    """Return the request's content for its idempotency key. It does not depend on whether the project exists by now."""
+    """Return the values of a council request that go into its idempotency key.
+
+    They are the same whether or not the project already exists.
+    """
     roles = list(wanted.roles)
     return {"brief": wanted.brief or project_id, "repository": wanted.repository, "planned_roles": roles}
 
 
-def _build_response_fields(project_id: str, wanted: CouncilRequest) -> dict[str, Any]:
+def _build_council_response_fields(project_id: str, wanted: CouncilRequest) -> dict[str, Any]:
     return {
         "council_id": project_id,
         "project_id": project_id,
         "status": "forming",
         "formation_deadline": format_timestamp(wanted.formation.until_ms),
-        "ucxl_address": council_address(project_id),
+        "ucxl_address": format_council_address(project_id),
         **({"warnings": list(wanted.warnings)} if wanted.warnings else {}),
     }
 
@@ -204,11 +219,11 @@ def _build_response_fields(project_id: str, wanted: CouncilRequest) -> dict[str,
 # --- claims -----------------------------------------------------------------------------------------------------------
 
 
-async def post_claim(request: web.Request) -> web.Response:
-    """Propose COUNCIL_ROLE_CLAIMED.
+async def post_role_claim(request: web.Request) -> web.Response:
+    """Handle an agent's claim of a council role by proposing COUNCIL_ROLE_CLAIMED.
 
-    Respond with 201 the first time, 200 if the same agent repeats the claim, 409 if the role is taken, and 404 if it is
-    unknown.
+    Respond with 201 the first time, 200 if the same agent repeats the claim, 409 if the role is taken, and 404 if the
+    role is unknown.
     """
     call = await adapter.read_agent_request(request)
     role = lenient.get_text(call.document, "role_name", "role", max_chars=limits.NAME_CHARS_MAX)
@@ -224,7 +239,9 @@ async def post_claim(request: web.Request) -> web.Response:
 
 
 async def _wait_for_council_roles(request: web.Request, project_id: str, role: str) -> None:
-    """Wait a moment for the roles of a new council, because agents may claim one as soon as the project is created."""
+    """Wait briefly until a new council offers ``role``, because agents may claim a role as soon as the project is
+    created.
+    """
     node = request.app[NODE_APP_KEY]
     until = min(get_request_deadline(request), node.clock.monotonic() + LOAD_SECONDS)
     if await node.reader.read("linearizable", until) is None:
@@ -233,7 +250,9 @@ async def _wait_for_council_roles(request: web.Request, project_id: str, role: s
 
 
 def _is_role_pending(project: Project | None, role: str) -> bool:
-    """Return whether the council will have this role but does not have it yet."""
+    """Return whether ``role`` is planned for the project's council, but cannot be claimed yet because the council's
+    roles are not loaded.
+    """
     regions = None if project is None else project.regions
     if not isinstance(regions, ProjectRegions) or regions.lifecycle.phase == "TERMINATED":
         return False
@@ -281,13 +300,13 @@ def _format_role_list(council: Council) -> str:
 
 
 def _build_claim_fields(node: Node, project_id: str, regions: ProjectRegions, role: str, agent: str) -> dict[str, Any]:
-    profile = resolve_profile(regions, role, node.config.whoosh.profiles)
+    profile = resolve_role_profile(regions, role, node.config.whoosh.profiles)
     return {
         "council_id": project_id,
         "role_name": role,
         "agent_id": agent,
         "status": "accepted",
-        "ucxl_address": council_address(project_id, agent, role),
+        "ucxl_address": format_council_address(project_id, agent, role),
         "role_profile": profile.claim_fields,
         "council_brief": None,
         "assigned_at": format_timestamp(node.signer.now_ms),
@@ -311,7 +330,7 @@ def build_council_view(node: Node, project_id: str, regions: ProjectRegions) -> 
     return {
         "council_id": project_id,
         "project_id": project_id,
-        "project_name": project_name(project_id, regions),
+        "project_name": get_project_name(project_id, regions),
         "repository": regions.meta.repository,
         "project_brief": regions.meta.brief,
         "status": _derive_council_status(regions),
@@ -327,7 +346,7 @@ def build_council_view(node: Node, project_id: str, regions: ProjectRegions) -> 
         ],
         "member_set_hash": council_region.member_set_hash or None,
         "formation_deadline": format_timestamp(wanted.until_ms) if wanted is not None and wanted.until_ms else None,
-        "ucxl_address": council_address(project_id),
+        "ucxl_address": format_council_address(project_id),
     }
 
 
@@ -342,7 +361,7 @@ def _derive_council_status(regions: ProjectRegions) -> str:
 def _build_role_row(
     regions: ProjectRegions, profiles: Mapping[str, RoleProfile], name: str, *, required: bool = True
 ) -> dict[str, Any]:
-    profile, holder = resolve_profile(regions, name, profiles), _find_role_holder(regions.council, name)
+    profile, holder = resolve_role_profile(regions, name, profiles), _find_role_holder(regions.council, name)
     seated = any(member.role == name for member in regions.council.members)
     return {
         **profile.to_offer_fields(required=required),
@@ -352,7 +371,7 @@ def _build_role_row(
 
 
 @reading.wrap_read_handler
-async def get_artifacts(request: web.Request) -> web.Response:
+async def get_council_artifacts(request: web.Request) -> web.Response:
     """Respond with a council's results, which are its submissions and the evidence of its completed tasks."""
     return await reading.serve_project_view(request, build_artifacts_view, "council")
 

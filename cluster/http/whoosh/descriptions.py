@@ -1,7 +1,7 @@
 """Reads the descriptive values in a request for a council: the project's name, and each role's skills and purpose.
 
-These values are meant for the agents. No rule depends on them, so none of them may get a request refused. A value that
-is too large or contains a secret is left out, and the response has a warning about it.
+These values only inform the agents. No rule depends on them, so they must never cause a request to be refused. A value
+that is too large or contains a secret is left out, and the response has a warning about it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,9 @@ from swoosh.chart import Chart
 from swoosh.state import CouncilRoleDescription, Formation
 
 FIRST_CHART_WITH_DESCRIPTIONS = 6
-"""This is the first version of the statechart that stores these values."""
+"""This is the first version of the statechart that stores a project's name and the descriptions of its council's
+roles.
+"""
 SKILLS_MAX, BYTES_MAX = 500, 64 * 1024
 """Limits for all roles together, so that the proposal stays within `limits.MEMBERS_MAX` and fits into a log entry."""
 
@@ -35,8 +37,10 @@ def parse_role_description(name: str, role: Mapping[str, Any]) -> CouncilRoleDes
     )
 
 
-def complete(role: CouncilRoleDescription, profiles: Mapping[str, RoleProfile]) -> CouncilRoleDescription:
-    """Return a description with the values of the role file in place of those that it leaves out."""
+def complete_role_description(
+    role: CouncilRoleDescription, profiles: Mapping[str, RoleProfile]
+) -> CouncilRoleDescription:
+    """Return the description ``role`` with its empty fields filled in from the role's entry in ``profiles``."""
     profile = profiles.get(role.role, RoleProfile(role.role))
     return CouncilRoleDescription(
         role=role.role,
@@ -49,9 +53,9 @@ def complete(role: CouncilRoleDescription, profiles: Mapping[str, RoleProfile]) 
 def add_storable_descriptions(
     formation: Formation, project_name: str, roles: tuple[CouncilRoleDescription, ...], chart: Chart, scanner: Scanner
 ) -> tuple[Formation, tuple[str, ...]]:
-    """Add as much of the name and the descriptions to the formation as can be stored.
+    """Add ``project_name`` and the role descriptions to a council's ``formation``, as far as they can be stored.
 
-    Return it with warnings about the rest.
+    Return the new formation, and warnings about the values that were left out.
     """
     roles = tuple(each for each in roles if each != CouncilRoleDescription(each.role))
     if int(chart.version) < FIRST_CHART_WITH_DESCRIPTIONS:

@@ -1,6 +1,9 @@
-"""Serves WHOOSH's route for issues and sources. An issue becomes a task on its project's board.
+"""Serves `POST /api/v1/tasks/ingest`, WHOOSH's route for adding issues and ingestion sources to a project.
 
-The sources of a project's content are those that a request lists, or else the repository. An issue is not a source.
+An issue becomes a task on its project's board.
+
+The sources from which a project's content is ingested are the addresses that a request lists, or else the repository.
+An issue is not a source.
 """
 
 from __future__ import annotations
@@ -28,9 +31,12 @@ from swoosh.outcome import Code
 from swoosh.state import Project, as_project
 
 MORE_SOURCES_REASON = "more sources were named"
-"""This reason is recorded when a running build is stopped so that it can restart with more sources."""
+"""This reason is recorded when a project's running ingestion is stopped so that it can restart with more sources."""
 SOURCE_LOCKS: web.AppKey[WeakValueDictionary[str, asyncio.Lock]] = web.AppKey("source_locks")
-"""Holds a lock for each project whose sources this node is changing. Concurrent changes would make each other stale."""
+"""Holds a lock for each project whose ingestion sources this node is changing.
+
+Without the lock, concurrent proposals would make each other stale.
+"""
 
 
 async def post_ingest(request: web.Request) -> web.Response:
@@ -54,12 +60,12 @@ async def post_ingest(request: web.Request) -> web.Response:
         reason = f"no project {named[:80] or 'with this repository'} exists"
         return responses.build_refusal_response(Code.NOT_FOUND, reason, help="create it first: POST /api/v1/projects")
     if issue is None:
-        return await add_sources(request, call, project_id, wanted)
+        return await add_ingestion_sources(request, call, project_id, wanted)
     if "TASKS_ADDED" not in node.chart.project.transitions:
-        return await add_sources(request, call, project_id, listed or convert_issue_to_sources(issue))
+        return await add_ingestion_sources(request, call, project_id, listed or convert_issue_to_sources(issue))
     if not listed:
         await try_add_repository_source(request, call, project_id, where)
-    elif (resolved := await add_sources(request, call, project_id, listed)).status != HTTPStatus.OK:
+    elif (resolved := await add_ingestion_sources(request, call, project_id, listed)).status != HTTPStatus.OK:
         return resolved
     return await adapter.propose_and_respond(
         request, call, project_id, partial(_decide_issue_addition, node, issue, wanted), is_current=True
@@ -87,14 +93,17 @@ def build_add_task_intent(
 
 
 def build_already_added_decision(name: str, says: Mapping[str, Any]) -> AlreadyDone:
-    """Return the decision for an issue that the board already has as the request describes it."""
+    """Return the decision that nothing needs to be proposed, because the board already has the issue's task
+    ``name`` as the request describes it.
+    """
     return AlreadyDone(says, [("task",)], asked={"task": name})
 
 
 async def find_project_by_repository(request: web.Request, spelled: tuple[str, ...]) -> str | None:
-    """Find the project with one of these repository addresses, however they are spelled.
+    """Return the id of the project whose repository has one of the addresses in ``spelled``, ignoring differences in
+    spelling. Return None if there is no such project.
 
-    Prefer projects that have not ended, and then those that spell the address the same way.
+    Prefer projects that have not ended, and then projects that spell the address exactly as given.
     """
     index = await reading.refresh_project_index(request)
 
@@ -115,27 +124,32 @@ def read_listed_sources(said: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 def convert_issue_to_sources(issue: ReceivedIssue) -> tuple[str, ...]:
-    """Return the addresses of an issue and its repository as sources.
+    """Return the addresses of an issue and its repository as ingestion sources.
 
-    A statechart without boards has no other place for an issue.
+    This is the only way to record an issue with an old statechart that has no task board.
     """
     return tuple(filter(None, (issue.address, *issue.repositories[:1])))
 
 
-async def add_sources(
+async def add_ingestion_sources(
     request: web.Request, call: WhooshRequest, project_id: str, wanted: tuple[str, ...]
 ) -> web.Response:
-    """Add these sources to the project's content. The caller must have just done a linearizable read."""
+    """Add the addresses in ``wanted`` to the project's ingestion sources, and return the HTTP response.
+
+    The caller must have just done a linearizable read.
+    """
     return await _change_sources(request, call, project_id, partial(_decide_next_ingestion_step, wanted))
 
 
 async def try_add_repository_source(
     request: web.Request, call: WhooshRequest, project_id: str, where: tuple[str, ...]
 ) -> None:
-    """Add the repository of an issue as a source, if that is possible now.
+    """Add an issue's repository to the project's ingestion sources, if that is needed and possible now.
 
-    A refusal need not stop the issue, since the next issue names the repository again. The caller must have just done a
-    linearizable read.
+    ``where`` holds the repository's addresses.
+
+    A refusal is ignored and does not keep the issue from becoming a task, since the next issue names the repository
+    again. The caller must have just done a linearizable read.
     """
     project = request.app[NODE_APP_KEY].machine.project(project_id)
     if project is None or _needs_repository_source(project, where):
@@ -145,18 +159,22 @@ async def try_add_repository_source(
 async def add_repository_source(
     request: web.Request, call: WhooshRequest, project_id: str, where: tuple[str, ...], warnings: Sequence[str] = ()
 ) -> web.Response:
-    """Do what ``try_add_repository_source`` does, for a request that asks for nothing else, and return the response."""
+    """Add a repository to the project's ingestion sources if that is needed and possible now, and return the HTTP
+    response.
+
+    ``where`` holds the repository's addresses. The caller must have just done a linearizable read.
+    """
     says = {"project_id": project_id, "sources": list(where[:1]), **adapter.build_warnings_field(warnings)}
 
     def intent_for(project: Project) -> RequestDecision:
         if not _needs_repository_source(project, where):
-            return _build_already_source_decision(where[:1], project, says)
+            return _build_sources_exist_decision(where[:1], project, says)
         return _decide_next_ingestion_step(where[:1], project)._replace(says=says)
 
     return await _change_sources(request, call, project_id, intent_for)
 
 
-def _build_already_source_decision(wanted: tuple[str, ...], project: Project, says: Mapping[str, Any]) -> AlreadyDone:
+def _build_sources_exist_decision(wanted: tuple[str, ...], project: Project, says: Mapping[str, Any]) -> AlreadyDone:
     generations = ((epoch,) for epoch in adapter.list_recent_epochs(project, "Ingestion"))
     return AlreadyDone(says, generations, asked={"sources": list(wanted)})
 
@@ -169,9 +187,10 @@ async def _change_sources(
 
 
 def _needs_repository_source(project: Project, where: tuple[str, ...]) -> bool:
-    """Return whether the sources lack this repository and have room for it.
+    """Return whether the project's ingestion sources lack the repository with the addresses ``where``, and have room
+    for it.
 
-    While a plan runs, the content stays as it is.
+    Return False while the council's plan is being carried out, because the ingested content must not change then.
     """
     regions = as_project(project.regions)
     ingestion = regions.ingestion
@@ -190,16 +209,16 @@ def _needs_repository_source(project: Project, where: tuple[str, ...]) -> bool:
 
 
 def _decide_next_ingestion_step(wanted: tuple[str, ...], project: Project) -> TransitionIntent | AlreadyDone:
-    """Return the next transition towards ingesting the wanted sources.
+    """Return the next transition towards ingesting the ``wanted`` sources, or ``AlreadyDone`` if the project already
+    has them.
 
-    Raises:
-        Malformed: Together with the earlier sources, they are too many.
+    Raise ``Malformed`` if the project would have too many sources.
     """
     regions = as_project(project.regions)
     says = {"project_id": project.id, "sources": list(wanted)}
     ingestion, epoch = regions.ingestion, regions.epoch.get("Ingestion", 0)
     if ingestion.phase != "DISCOVER" and set(wanted) <= set(ingestion.source_set):
-        return _build_already_source_decision(wanted, project, says)
+        return _build_sources_exist_decision(wanted, project, says)
     if ingestion.phase == "DISCOVER" and ingestion.last_error != MORE_SOURCES_REASON:
         return TransitionIntent("INGESTION_SOURCES_RESOLVED", {"sources": list(wanted)}, (epoch,), says=says)
     every = sorted({*ingestion.source_set, *wanted})

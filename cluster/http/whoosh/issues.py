@@ -12,7 +12,7 @@ from cluster.node.node import Node
 from cluster.providers import lenient
 from swoosh import limits
 from swoosh.hashing import compute_hex_digest
-from swoosh.removed_tasks import has_source
+from swoosh.removed_tasks import is_task_from_source
 from swoosh.state import BoardTask, ProjectRegions
 from swoosh.task_ids import derive_task_id
 
@@ -36,7 +36,8 @@ class ReceivedIssue(NamedTuple):
     def derive_task_id(self, regions: ProjectRegions) -> str:
         """Return the id of the issue's task in a project.
 
-        Without a number, derive it from the title, which two issues may share.
+        If the issue has no number, derive the id from its title, and lengthen the id if the task of another issue
+        already has it.
         """
         if self.number:
             return derive_numbered_task_id(regions, self.number, self.address, self.repositories)
@@ -56,16 +57,17 @@ class StorableIssueDetails(NamedTuple):
     priority: str | None
     warnings: tuple[str, ...]
 
-    def differ_from_task(self, task: BoardTask) -> bool:
-        """Return whether the task has stored other labels or another priority."""
+    def differs_from_task(self, task: BoardTask) -> bool:
+        """Return whether ``task`` has stored labels or a priority for its issue that differ from these details."""
         return bool(task.issue and (task.issue.labels, task.issue.priority) != (self.labels, self.priority))
 
 
 def parse_issue(said: Mapping[str, Any]) -> ReceivedIssue | None:
-    """Parse the issue in a body, if there is one. If it has an address but no title, use the address as its title.
+    """Parse the issue in the request body ``said``, or return None if the body has no issue.
 
-    Raises:
-        Malformed: A text is too long to be stored.
+    If the issue has an address but no title, use the address as its title.
+
+    Raise ``Malformed`` if a text is too long to be stored.
     """
     inner = {**lenient.get_object(said, "task"), **lenient.get_object(said, "issue")}
     issue = {**said, **inner}
@@ -99,19 +101,27 @@ def list_repository_urls(said: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 def derive_numbered_task_id(regions: ProjectRegions, number: str, address: str, where: tuple[str, ...]) -> str:
-    """Return the task id for the issue with this number.
+    """Return the task id for the issue with ``number``.
 
-    ``where`` holds the addresses of its repository. If the issue or the project names no repository, only the issue's
-    ``address`` tells it from another issue with that number.
+    ``where`` holds the addresses of the issue's repository. If the issue or the project names no repository, the
+    issue's ``address`` distinguishes it from another issue with the same number.
     """
     name = _qualify_task_id(regions, derive_issue_task_id(number), where)
     return name if where and regions.meta.repository else _make_task_id_unique(regions, name, address)
 
 
 def _make_task_id_unique(regions: ProjectRegions, name: str, address: str) -> str:
-    """Return this id, or a longer one if the task of an issue at another address has it."""
+    """Return the task id ``name``.
+
+    Append a hash of the issue's ``address`` if the task of another issue already has that id.
+    """
     existing_task = regions.tasks.entries.get(name)
-    if existing_task is not None and existing_task.source and address and not has_source(existing_task, address):
+    if (
+        existing_task is not None
+        and existing_task.source
+        and address
+        and not is_task_from_source(existing_task, address)
+    ):
         return derive_task_id(f"{name}-{compute_hex_digest('issue', address.encode())[:8]}")
     return name
 
@@ -125,7 +135,10 @@ def _qualify_task_id(regions: ProjectRegions, name: str, where: tuple[str, ...])
 
 
 def select_storable_details(node: Node, issue: ReceivedIssue) -> StorableIssueDetails:
-    """Return the labels and the priority that can be stored. They never cause an issue to be refused."""
+    """Return those labels and the priority of ``issue`` that can be stored, with warnings about the rest.
+
+    A value that cannot be stored never causes the issue to be refused.
+    """
     if not node.chart.keeps_whoosh_details:
         warning = "labels and priority are not kept until an admin runs `swoosh upgrade activate`"
         return StorableIssueDetails((), None, (warning,) if issue.labels or issue.priority else ())

@@ -16,7 +16,7 @@ from cluster.http.whoosh.adapter import TransitionIntent
 from cluster.http.whoosh.councils import CouncilRequest
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import project_name
+from cluster.providers.whoosh_settings import get_project_name
 from swoosh.hlc import HLC, format_timestamp
 from swoosh.state import Project, ProjectRegions
 
@@ -36,9 +36,10 @@ async def post_project(request: web.Request) -> web.Response:
 
 
 def build_new_project_intent(project: Project, wanted: CouncilRequest) -> TransitionIntent:
-    """Build the transition for a new project.
+    """Build the PROJECT_CREATED transition for a new project, with the response fields of WHOOSH's project routes.
 
-    If the project already exists, a repeated request gets its first response, and any other request is refused.
+    If the project already exists, a retry of the request that created it gets its first response, and any other request
+    is refused.
     """
     intent = councils.build_creation_intent(project.id, wanted)
     name = wanted.formation.project_name or project.id
@@ -79,7 +80,7 @@ def build_project_view(_: Node, project_id: str, regions: ProjectRegions) -> dic
     meta = regions.meta
     return {
         "id": project_id,
-        "name": project_name(project_id, regions),
+        "name": get_project_name(project_id, regions),
         "council_id": project_id,
         "team_id": project_id,
         "brief": meta.brief,

@@ -10,12 +10,12 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.access import authorise_caller
-from cluster.http.project_status import build_status_fields
+from cluster.http.project_status import build_project_status_fields
 from cluster.http.request import NODE_APP_KEY, Handler, get_request_context, parse_int_parameter, wait_for_consistency
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import PREFIX
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Code
@@ -44,7 +44,10 @@ def wrap_read_handler(handler: Handler) -> Handler:
 
 
 async def serve_project_view(request: web.Request, view: ProjectViewBuilder, what: str) -> web.Response:
-    """Respond with one project in the format of `view`. `what` names the kind of object in a 404."""
+    """Respond with the project that the path names, in the format that `view` builds.
+
+    `what` is the noun, such as "council", that a 404 response uses for the missing object.
+    """
     node, named = request.app[NODE_APP_KEY], request.match_info["id"]
     project = find_visible_project(node, named)
     if project is None:
@@ -57,7 +60,7 @@ async def serve_project_view(request: web.Request, view: ProjectViewBuilder, wha
 
 def build_project_status(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
     """Return the fields that say what a project waits for. For an erased project, add who erased it and when."""
-    fields = build_status_fields(node, project_id, regions)
+    fields = build_project_status_fields(node, project_id, regions)
     if found := regions.retention.erasure:
         identity = node.machine.registry.cluster.identities.entries.get(found.by)
         fields["erased"] = {
@@ -69,7 +72,9 @@ def build_project_status(node: Node, project_id: str, regions: ProjectRegions) -
 
 
 def find_visible_project(node: Node, named: str) -> Project | None:
-    """Return the project with this id, or None if there is none that WHOOSH's callers can see."""
+    """Return the project with the id ``named``, or None if that project does not exist or is not visible to
+    WHOOSH's callers.
+    """
     try:
         project = node.machine.project(lenient.derive_project_id(named))
     except Malformed:
@@ -97,5 +102,5 @@ def paginate_rows(request: web.Request, rows: Sequence[Row]) -> tuple[Sequence[R
 
 
 def format_agent_name(principal: str) -> str:
-    """Return an agent's name for WHOOSH's callers. It is the agent's WHOOSH id, or else its signing key."""
-    return principal.removeprefix(PREFIX)
+    """Return an agent's name for WHOOSH's callers, which is the agent's WHOOSH id, or else its public signing key."""
+    return principal.removeprefix(WHOOSH_PRINCIPAL_PREFIX)

@@ -43,9 +43,10 @@ _OUTCOME_BY_STATUS = {
 
 
 class ReportedTaskResult(NamedTuple):
-    """Holds the result that an agent reports.
+    """Holds the result that an agent reports for a task.
 
-    ``text`` is the result or the reason why there is none, or only its hash if the text cannot be stored.
+    ``text`` is the result's text, or the reason why the agent has no result. If that text cannot be stored, ``text``
+    holds only its hash.
     """
 
     ending: ReportedTaskOutcome
@@ -55,7 +56,10 @@ class ReportedTaskResult(NamedTuple):
 
 
 def parse_task_result(said: Mapping[str, Any], scanner: Scanner) -> ReportedTaskResult:
-    """Parse the result in a request body, as far as it can be stored."""
+    """Parse the task result that an agent reports in the request body ``said``.
+
+    Replace a value that cannot be stored with its hash, and add a warning.
+    """
     how, reference, warnings = parse_task_outcome(said), choose_evidence_reference(said), []
     if (status := _read_status_field(said)) and status not in _OUTCOME_BY_STATUS:
         warnings.append(f"status: not known, so it counts as {how.name.lower()}; send completed, failed or released")
@@ -77,22 +81,24 @@ def parse_task_result(said: Mapping[str, Any], scanner: Scanner) -> ReportedTask
 
 
 def parse_task_outcome(said: Mapping[str, Any]) -> ReportedTaskOutcome:
-    """Return how the work has ended.
+    """Return how the agent's work has ended, according to the request body ``said``.
 
-    Without a known ``status`` it counts as completed, but never if ``success`` is false.
+    If the field ``status`` is missing or unknown, the work counts as completed. Work that would count as completed
+    counts as failed if the field ``success`` is false.
     """
     stated = _OUTCOME_BY_STATUS.get(_read_status_field(said), ReportedTaskOutcome.COMPLETED)
     return (
         ReportedTaskOutcome.FAILED
-        if stated is ReportedTaskOutcome.COMPLETED and lenient.is_false(said, "success")
+        if stated is ReportedTaskOutcome.COMPLETED and lenient.is_field_false(said, "success")
         else stated
     )
 
 
 def choose_evidence_reference(said: Mapping[str, Any]) -> str:
-    """Return the reference to the result.
+    """Return a short reference to the result that the request body ``said`` reports.
 
-    It is the first artifact that is short enough, or else the hash of the result's text or of the first artifact.
+    The reference is the first artifact address that is short enough to be stored. If there is no such address, the
+    reference is the hash of the result's text or of the first artifact.
     """
     artifact_objects = lenient.get_object_list(said, "artifacts")
     listed = [
@@ -110,9 +116,9 @@ def _read_status_field(said: Mapping[str, Any]) -> str:
 
 
 def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> tuple[str, str]:
-    """Return the name and the text of the first of these fields that is a text.
+    """Return the name and the value of the first of ``fields`` that holds a text in the request body ``said``.
 
-    If none is, use the first object or list, as JSON.
+    If no field holds a text, use the first field that holds an object or a list, encoded as JSON.
     """
     for field in fields:
         if text := lenient.get_text(said, field):
@@ -124,10 +130,13 @@ def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> 
 
 
 def _has_secret(scanner: Scanner, sent: object, kept: str) -> bool:
-    """Return whether the value seems to contain a secret.
+    """Return whether a reported value seems to contain a secret.
+
+    ``sent`` is the value as it was received, and ``kept`` is the text that would be stored.
 
     A result is often a program's output. Removing or escaping its control characters and colours can join a token to
-    the letter before it, where the scanner misses it. So the value is also scanned with spaces in their place.
+    the letter before it, and the scanner then misses the token. So the value is also scanned with spaces in place of
+    those characters.
     """
     spaced, escapes = _ESCAPE_PATTERN.subn(" ", json.dumps(sent))
     return bool(scanner.scan(kept) or (escapes and scanner.scan(spaced)))

@@ -1,7 +1,7 @@
-"""Serves WHOOSH's routes that list, claim, complete and review tasks. Ids have the form `<project>.<task>`.
+"""Serves WHOOSH's routes that list, claim, complete and review tasks. Task ids have the form `<project>.<task>`.
 
-A project's tasks are those on its board, which any agent may take, those of a plan that its council has locked, and the
-finished tasks of its earlier plans.
+A project has three kinds of tasks: the tasks on its board, which any agent may take; the tasks of a plan that its
+council has locked; and the finished tasks of its earlier plans.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ from cluster.http.whoosh.adapter import (
     WhooshRequest,
 )
 from cluster.http.whoosh.results import ReportedTaskOutcome, ReportedTaskResult
-from cluster.node.indexes import STATUS, AnyTask, TasksByStatus
+from cluster.node.indexes import STATUS, AnyTask, TaskStatusIndex
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import council_address
+from cluster.providers.whoosh_settings import format_council_address
 from swoosh import limits, removed_tasks
 from swoosh.errors import Malformed
 from swoosh.hashing import is_commit, refers_to_result
@@ -38,10 +38,13 @@ from swoosh.state import AttemptOutcome, BoardTask, FinishedTask, Project, Proje
 TaskIntentResolver = Callable[
     [WhooshRequest, Project, "LocatedTask", Task | BoardTask, IdempotencyGeneration], RequestDecision
 ]
-TASK_STATUS_INDEX = web.AppKey("tasks_by_status", TasksByStatus)
+TASK_STATUS_INDEX = web.AppKey("tasks_by_status", TaskStatusIndex)
 CYCLES_SEARCHED_MAX = 64
 CLAIM_LEASE_MS = 24 * 3600 * 1000
-"""A claim lasts this long. The cluster releases the task earlier once its agent counts as gone."""
+"""A claim of a task through WHOOSH's routes lasts this many milliseconds.
+
+The cluster releases the task earlier if the claiming agent stops reporting.
+"""
 
 
 class LocatedTask(NamedTuple):
@@ -57,10 +60,12 @@ class LocatedTask(NamedTuple):
 
 @reading.wrap_read_handler
 async def get_tasks(request: web.Request) -> web.Response:
-    """Respond with all tasks, sorted by project and name, and optionally filtered by `status`, `limit` and `offset`.
+    """Respond with one page of the tasks of all projects, sorted by project and name.
 
-    Agents look for work with the status `open`, so it selects only tasks that can be claimed now. Tasks that were
-    removed after the retention period are only counted.
+    The query parameters `status`, `limit` and `offset` select the tasks.
+
+    Agents use the status `open` to look for work, so that status selects only tasks that can be claimed now. Tasks that
+    were removed after the retention period are counted but not listed.
     """
     wanted = request.query.get("status", "")
     if wanted and wanted not in STATUS.values():
@@ -108,7 +113,7 @@ def build_task_view(project_id: str, regions: ProjectRegions, name: str, task: A
         "evidence": next(iter(_list_submitted_references(task)), None),
         "result": result if result and status == "completed" else None,
         "reason": None,
-        "ucxl_address": council_address(project_id, task=name),
+        "ucxl_address": format_council_address(project_id, task=name),
     }
     if isinstance(task, Task):
         return shown | {"cycle": regions.cycle, "reason": _get_last_reopen_reason(task.rejections, task.state)}
@@ -118,13 +123,15 @@ def build_task_view(project_id: str, regions: ProjectRegions, name: str, task: A
 
 
 def build_removal_fields(task: BoardTask) -> dict[str, Any]:
-    """Return the fields that say that a task was removed after the retention period, and how it had ended."""
+    """Return the response fields which say that a task was removed after the retention period, and how the task had
+    ended. Return no fields if the task was not removed.
+    """
     ended = {"outcome": removed_tasks.outcome(task), "finished_at": format_timestamp(task.since_ms)}
     return {"removed": True, **ended} if task.removed else {}
 
 
 def _build_board_task_fields(task: BoardTask) -> dict[str, Any]:
-    """Return the fields that only the tasks of a board have, and not those of a council's plan."""
+    """Return the response fields that a task on a board has, but a task of a council's plan lacks."""
     issue = task.issue
     return {
         "description": task.text or task.title,
@@ -142,9 +149,10 @@ def _get_last_reopen_reason(reasons: Sequence[str], state: str) -> str | None:
 
 
 def find_task_by_id(node: Node, named: str) -> LocatedTask | None:
-    """Find a task by its id. Project and task names may both contain dots, so the first split that names a task counts.
+    """Find the task with the id ``named``, which has the form `<project>.<task>`. Return None if there is no such task.
 
-    Each attempt reads from the store, so ids that are too long are rejected first.
+    Project and task names may both contain dots, so each dot is tried as the separator until a task is found. Each try
+    reads from the store, so an id that is too long is rejected first.
     """
     if len(named) > limits.PROJECT_ID_CHARS_MAX + 1 + limits.NAME_CHARS_MAX:
         return None
@@ -169,44 +177,53 @@ def build_unknown_task_response(named: str) -> web.Response:
 # --- work -------------------------------------------------------------------------------------------------------------
 
 
-async def post_claim(request: web.Request) -> web.Response:
-    """Propose TASK_CLAIMED or EXECUTION_TASK_CLAIMED.
+async def post_task_claim(request: web.Request) -> web.Response:
+    """Handle an agent's claim of a task by proposing TASK_CLAIMED or EXECUTION_TASK_CLAIMED.
 
-    Respond with 200 even if the agent already has the task, with 409 if another agent has it, and with 404 if it is
-    unknown.
+    Respond with 200 even if the agent already holds the task, with 409 if another agent holds it, and with 404 if the
+    task is unknown.
     """
     return await _propose_task_step(request, _decide_task_claim, usual_state="OPEN")
 
 
-async def post_complete(request: web.Request) -> web.Response:
-    """Propose TASK_DONE or EXECUTION_TASK_COMPLETED, or their variants for a late result.
+async def post_task_completion(request: web.Request) -> web.Response:
+    """Handle an agent's report of a finished task by proposing TASK_DONE or EXECUTION_TASK_COMPLETED, or their variants
+    for a late result.
 
-    If the agent reports a failure or returns the task, propose TASK_RETURNED or EXECUTION_TASK_RELEASED.
+    If the agent reports a failure or gives the task back, propose TASK_RETURNED or EXECUTION_TASK_RELEASED instead.
     """
     return await _propose_task_step(
         request, partial(_decide_task_completion, request.app[NODE_APP_KEY]), usual_state="CLAIMED"
     )
 
 
-async def post_review(request: web.Request) -> web.Response:
-    """Propose TASK_JUDGED or EXECUTION_APPROVAL_RECORDED, for an agent that did not do the task itself.
+async def post_task_review(request: web.Request) -> web.Response:
+    """Handle the review of a task by an agent that did not do the task.
 
-    WHOOSH had no such route. Agents that do not know it need the setting council_review, or an operator's verdict.
+    Propose TASK_JUDGED or EXECUTION_APPROVAL_RECORDED.
+
+    WHOOSH had no such route. If the agents do not know the route, their tasks need the setting `council_review`, or an
+    operator's verdict.
     """
     return await _propose_task_step(request, _decide_task_review, usual_state="DONE")
 
 
 async def _propose_task_step(request: web.Request, intent: TaskIntentResolver, *, usual_state: str) -> web.Response:
-    """Propose the step that an agent's request asks for on a task.
+    """Propose the step on a task that an agent's request asks for, and return the HTTP response.
 
-    A step for a task of a board names the task's hash. So if this node has the task in the state in which such a
-    request usually finds it, the step is proposed without a linearizable read, which saves a round trip.
+    A step for a task on a board names the task's hash, so the leader refuses the step if this node's state is stale. If
+    this node has the task in ``usual_state``, the step is therefore proposed without a linearizable read, which saves a
+    round trip.
     """
     call = await adapter.read_agent_request(request)
     node, named = request.app[NODE_APP_KEY], request.match_info["id"]
     found = find_task_by_id(node, named)
-    seen = found and _get_task_by_name(found.regions, found.name)
-    is_usual = isinstance(seen, BoardTask) and seen.state == usual_state and agents.is_activity_recorded(node, call)
+    local_task = found and _get_task_by_name(found.regions, found.name)
+    is_usual = (
+        isinstance(local_task, BoardTask)
+        and local_task.state == usual_state
+        and agents.is_activity_recorded(node, call)
+    )
     if not is_usual:
         if (failed := await agents.record_agent_activity(request, call)) is not None:
             return failed
@@ -220,7 +237,7 @@ async def _propose_task_step(request: web.Request, intent: TaskIntentResolver, *
         if isinstance(task, BoardTask) and task.removed:
             to_do = "Do not try again: a removed task never changes."
             return responses.build_conflict_response(
-                removed_tasks.describe_refused_change(found.name, task), retryable=False, help=to_do
+                removed_tasks.describe_removed_task_refusal(found.name, task), retryable=False, help=to_do
             )
         if task is None:
             return build_unknown_task_response(named)
@@ -231,7 +248,7 @@ async def _propose_task_step(request: web.Request, intent: TaskIntentResolver, *
                 return repeat
             case TransitionIntent(says=says, repeats=repeats):
                 if (
-                    first := adapter.find_first_response(request, call, project.id, AlreadyDone(says, repeats))
+                    first := adapter.find_recorded_response(request, call, project.id, AlreadyDone(says, repeats))
                 ) is not None:
                     return first
             case _:
@@ -300,7 +317,10 @@ def _decide_task_completion(
 
 
 def _list_earlier_cycle_generations(project: Project, name: str) -> tuple[IdempotencyGeneration, ...]:
-    """Return the generations of the finished tasks that had this id before. An agent may still resend their results."""
+    """Return the idempotency generations of the finished tasks that had the id ``name`` in earlier cycles.
+
+    An agent may still resend the results of those tasks.
+    """
     regions = as_project(project.regions)
     cycles = range(regions.cycle - 1, max(0, regions.cycle - 1 - CYCLES_SEARCHED_MAX), -1)
     earlier = filter(None, (regions.results.entries.get(f"{name}@{cycle}") for cycle in cycles))
@@ -308,9 +328,10 @@ def _list_earlier_cycle_generations(project: Project, name: str) -> tuple[Idempo
 
 
 def _is_late_result(call: WhooshRequest, task: Task | BoardTask, result: ReportedTaskResult) -> bool:
-    """Return whether the task has been reopened since this agent's claim.
+    """Return whether the calling agent's result is late, which means that the task has been reopened since the agent
+    claimed it.
 
-    A rejected result does not count a second time.
+    Return False for a result that was already submitted and rejected, so that it does not count a second time.
     """
     if task.state != "OPEN":
         return False
@@ -330,7 +351,10 @@ def _decide_task_return(
     generation: IdempotencyGeneration,
     result: ReportedTaskResult,
 ) -> RequestDecision:
-    """Open the task again. If the agent's claim is over already, there is nothing to do."""
+    """Return the transition that reopens a task after its agent has failed or has given it back.
+
+    Return ``AlreadyDone`` if the agent's claim has already ended.
+    """
     says = {
         **_build_task_response_fields(found, call, "open"),
         "claimed_by": None,
@@ -394,11 +418,12 @@ def _list_submitted_references(task: Task | BoardTask) -> tuple[str, ...]:
 
 
 def _compute_task_generation(project: Project, task: AnyTask) -> IdempotencyGeneration:
-    """Return the generation of a task.
+    """Return a task's idempotency generation, which is the part of its state that tells a retried request from a new
+    request.
 
-    On a board, it is the number of claims. In a plan, it is the plan and the number of releases under it.
-
-    The same plan may be locked again in a later cycle, so a plan that statechart 7 has locked also includes its cycle.
+    For a task on a board, the generation is the number of its claims. For a task of a council's plan, it is the plan's
+    hash and the number of times that the task was released. The same plan may be locked again in a later cycle, so from
+    statechart version 7 on the generation also includes the cycle.
     """
     if isinstance(task, BoardTask):
         return ("board", task.claims)
@@ -412,9 +437,9 @@ def _compute_task_generation(project: Project, task: AnyTask) -> IdempotencyGene
 def _list_ended_claim_generations(
     call: WhooshRequest, task: Task | BoardTask, present: IdempotencyGeneration
 ) -> list[IdempotencyGeneration]:
-    """Return the generations of the agent's claims that have ended, newest first.
+    """Return the idempotency generations of the calling agent's ended claims of ``task``, newest first.
 
-    A plan's task remembers only the last one.
+    A task of a council's plan remembers only its last claim, so it has only one such generation.
     """
     if isinstance(task, BoardTask):
         return [("board", each.number) for each in reversed(task.attempts or ()) if each.owner == call.principal]
@@ -429,5 +454,5 @@ def _build_task_response_fields(found: LocatedTask, call: WhooshRequest, status:
         "project_id": found.project,
         "status": status,
         "claimed_by": call.agent_id,
-        "ucxl_address": council_address(found.project, call.agent_id, task=found.name),
+        "ucxl_address": format_council_address(found.project, call.agent_id, task=found.name),
     }

@@ -25,7 +25,7 @@ from swoosh.outcome import Code
 from swoosh.state import Project, ProjectRegions
 
 PING_INTERVAL_SECONDS = 15.0
-"""A reader has half of this time to answer a ping."""
+"""The node pings a reader's WebSocket at this interval, and the reader has half of the interval to answer."""
 
 
 @reading.wrap_read_handler
@@ -35,7 +35,9 @@ async def get_team(request: web.Request) -> web.Response:
 
 
 def build_team_view(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
-    """Describe a team in the format of the first table of WHOOSH's schema, as far as SWOOSH has the values."""
+    """Describe a team with the fields that WHOOSH's database schema has for teams, as far as SWOOSH has their
+    values.
+    """
     council_view = councils.build_council_view(node, project_id, regions)
     meta, tasks, earlier = regions.meta, regions.execution.tasks, len(regions.results.entries)
     completed = earlier + sum(task.state == "DONE" for _, task in tasks.entries())
@@ -61,8 +63,11 @@ def _derive_team_phase(regions: ProjectRegions) -> str:
 # --- submissions ------------------------------------------------------------------------------------------------------
 
 
-async def post_submission(request: web.Request) -> web.Response:
-    """Propose EXECUTION_SUBMITTED for the locked plan. The outbox then passes the submission on to SLURP."""
+async def post_team_submission(request: web.Request) -> web.Response:
+    """Handle a team's submission of results by proposing EXECUTION_SUBMITTED for the council's locked plan.
+
+    The outbox then passes the submission on to the outside system SLURP.
+    """
     call = await adapter.read_agent_request(request)
     artifact_hashes = parse_artifact_hashes(call.document)
     project_id = lenient.derive_project_id(request.match_info["id"])
@@ -94,7 +99,7 @@ def parse_artifact_hashes(said: Mapping[str, Any]) -> list[str]:
     listed = listed or tuple(filter(None, [lenient.get_text(said, "hash", "cid", "ucxl_address")]))
     if not listed:
         raise Malformed("artifacts: list the results by hash or address, or give a ucxl_address")
-    hashes = list(dict.fromkeys(map(lenient.artifact_hash, listed)))
+    hashes = list(dict.fromkeys(map(lenient.derive_artifact_hash, listed)))
     if len(hashes) > limits.EVIDENCE_MAX:
         raise Malformed(f"artifacts: {len(hashes)} are listed; at most {limits.EVIDENCE_MAX} can be kept")
     return hashes
@@ -121,12 +126,13 @@ def _decide_team_submission(call: WhooshRequest, project: Project, made: list[st
 
 
 @reading.wrap_read_handler
-async def get_activity(request: web.Request) -> web.StreamResponse:
-    """Open a WebSocket that sends a message for each transition that the project accepts from now on.
+async def stream_team_activity(request: web.Request) -> web.StreamResponse:
+    """Open a WebSocket that sends a message for each transition that the team's project accepts from now on.
 
     Incoming messages are ignored.
 
-    As with `/watch`, events are only notifications. A reader that has missed some reads the team again.
+    As with `/watch`, the messages are only notifications. A reader that has missed messages should read the team's
+    status again.
     """
     node, watchers = request.app[NODE_APP_KEY], request.app[watch.WATCHER_REGISTRY]
     project = reading.find_visible_project(node, request.match_info["id"])
@@ -148,7 +154,10 @@ async def get_activity(request: web.Request) -> web.StreamResponse:
 
 
 async def _wait_for_socket_close(socket: web.WebSocketResponse, watcher: watch.EventWatcher) -> None:
-    """Answer pings, ignore messages, and wake the sender when the reader closes."""
+    """Read from ``socket`` until the reader closes it, and then end the stream of ``watcher``.
+
+    Reading answers pings, and incoming messages are ignored.
+    """
     async for _ in socket:
         pass
     watcher.end_stream()

@@ -1,18 +1,19 @@
 """Receives the webhooks of Gitea, GitHub and GitLab, which keep a project's board in sync with the issues of its
 repository.
 
-An issue becomes a task when a person with rights releases it: somebody puts the label on it, or one of
-``issues.authors`` writes it. The task has the text that was released. A stranger's later edits do not reach the board
-until the label is put on again. Closing an issue drops its task, and reopening the issue reopens the task. A helper
-with a token does the same by polling. cluster/agents/issues/policy/issue_tasks.py has the code that both share.
+An issue becomes a task when a person with rights releases it, by putting the configured label on it, or by writing it
+as one of ``issues.authors``. The task has the text that was released. A stranger's later edits do not reach the board
+until the label is put on again. Closing an issue drops its task, and reopening the issue reopens the task. `swoosh
+helper` does the same by polling if it has a token for the forge. cluster/agents/issues/policy/issue_tasks.py has the
+code that webhooks and polling share.
 
-In Gitea, an issue can also be a Design Brief, and the label ``bzzz-task`` also makes its repository a source of the
-project's content.
+In Gitea, an issue can also be a Design Brief, and the label ``bzzz-task`` also makes the issue's repository an
+ingestion source of the project.
 
 A forge waits only seconds for the response and does not resend an event by itself. So this node keeps processing an
-event that the cluster could not decide in time, and later events about the same issue wait for it. People may repeat a
-delivery. It has the same body, so it gets the first response again. Irrelevant events get a 200, however long they are,
-because GitLab disables a webhook after four errors, and then sends none of its events.
+event that the cluster could not decide in time, and later events about the same issue wait for that event. A person may
+have the forge deliver an event again. The repeated event has the same body, so it gets the first response again.
+Irrelevant events get a 200, however long they are, because GitLab disables a webhook after four errors.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ from cluster.agents.issues.policy.issue_tasks import (
 )
 from cluster.http import responses
 from cluster.http.access import verify_webhook
-from cluster.http.fatal_errors import stop_if_fatal
+from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_context, get_request_deadline
 from cluster.http.whoosh import adapter, briefs, ingest, issues
 from cluster.http.whoosh.adapter import TransitionIntent, WhooshRequest
@@ -50,7 +51,7 @@ from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.issue_settings import IssueSettings
-from cluster.providers.whoosh_settings import PREFIX
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import wait_until_deadline
 from cluster.security.bearer_tokens import BearerCaller
 from swoosh import limits
@@ -66,14 +67,14 @@ RESPONSE_TIMEOUT_SECONDS = 4.0
 ten.
 """
 BACKGROUND_RETRY_SECONDS_MAX = 3_600.0
-"""This node keeps retrying an undecided event for this long."""
+"""This node keeps retrying a webhook event that the cluster has not decided for at most this many seconds."""
 RETRY_INTERVAL_SECONDS = 2.0
 ISSUE_LOCKS: web.AppKey[WeakValueDictionary[str, asyncio.Lock]] = web.AppKey("turns")
 """Holds a lock for each issue while an event about it is being decided."""
 LATE_RESPONSE_KEY: web.RequestKey[asyncio.Future[web.Response]] = web.RequestKey("late", asyncio.Future)
-"""This is set if an event was acknowledged before it was decided.
+"""A webhook request has this key set if its event was acknowledged before the cluster had decided it.
 
-It resolves to the response that the event would have got.
+The future resolves to the response that the event would have got.
 """
 NO_PROJECT_ADVICE = "run `swoosh up` in the repository, or name the project in the webhook's address: ?project=NAME"
 NO_BOARD_ADVICE = "`swoosh upgrade activate` puts the new statechart into force"
@@ -101,15 +102,17 @@ async def post_webhook(request: web.Request) -> web.Response:
     await verify_webhook(request, name, keep if is_about_issue else lambda _: None)
     if not is_about_issue:
         return responses.build_ignored_response("only events about issues change anything")
-    fields = lenient.parse(bytes(body))
-    call = WhooshRequest(BearerCaller(name, frozenset({"service"})), PREFIX + name, bytes(body), fields)
+    fields = lenient.parse_json_object(bytes(body))
+    call = WhooshRequest(
+        BearerCaller(name, frozenset({"service"})), WHOOSH_PRINCIPAL_PREFIX + name, bytes(body), fields
+    )
     event = forge.read_event(LenientJson(fields))
     if name == "gitea" and briefs.is_design_brief(event):
         return await _process_event_with_timeout(
             request, event, partial(briefs.create_project_from_brief, request, call, event)
         )
     person = f"{call.principal}:{event.sender}"  # whom the history names
-    if lenient.is_name(person):
+    if lenient.is_valid_name(person):
         call = call._replace(principal=person)
     return await _process_event_with_timeout(request, event, partial(_sync_board_with_issue, request, call, event))
 
@@ -118,14 +121,13 @@ async def post_webhook(request: web.Request) -> web.Response:
 
 
 class _ClassifiedIssueEvent(NamedTuple):
-    """Says what an issue's event means under the settings of this node.
+    """Says what a forge's event about an issue means under the settings of this node.
 
-    Attributes:
-        releases: The issue's current text may become that of a task.
-        reopens: Somebody with rights has reopened the issue.
-        is_inside: Its author has rights, or is in ``issues.authors``.
-        is_label_unsure: The labels of a stranger's issue have changed, and the forge does not say which.
-        labels: These labels release issues at this forge.
+    - ``releases``: The issue's current text may become the text of a task.
+    - ``reopens``: Somebody with rights has reopened the issue.
+    - ``is_inside``: The issue's author has rights, or is in ``issues.authors``.
+    - ``is_label_unsure``: The labels of a stranger's issue have changed, and the forge does not say which labels.
+    - ``labels``: These labels turn issues into tasks at this forge.
     """
 
     releases: bool
@@ -155,7 +157,7 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
     meaning = _ClassifiedIssueEvent.from_event(node.config.issues, forge, event)
     is_source = forge == "gitea" and GITEA_TASK_LABEL in event.labels and event.is_open
     if event.is_open and not (meaning.releases or meaning.reopens or is_source or meaning.is_label_unsure):
-        return responses.build_ignored_response(_explain_unreleased_issue(node.config.issues.label, event))
+        return responses.build_ignored_response(_explain_why_issue_is_no_task(node.config.issues.label, event))
     missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
         return responses.build_outcome_response(missing)
@@ -168,13 +170,13 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
         return responses.build_ignored_response(f"{reason}; {NO_PROJECT_ADVICE}")
     if not _chart_supports_issue_tasks(node):
         if is_source and (issue := issues.parse_issue(_convert_to_ingest_body(event))):
-            return await ingest.add_sources(request, call, project_id, ingest.convert_issue_to_sources(issue))
+            return await ingest.add_ingestion_sources(request, call, project_id, ingest.convert_issue_to_sources(issue))
         return responses.build_ignored_response(
             f"the statechart in force knows no tasks from issues; {NO_BOARD_ADVICE}"
         )
     if is_source and not (meaning.releases or meaning.reopens):
         return await ingest.add_repository_source(
-            request, call, project_id, where, [_explain_unreleased_issue(GITEA_TASK_LABEL, event)]
+            request, call, project_id, where, [_explain_why_issue_is_no_task(GITEA_TASK_LABEL, event)]
         )
     if is_source:
         await ingest.try_add_repository_source(request, call, project_id, where)
@@ -194,7 +196,7 @@ async def _sync_task_with_issue(
     if not event.is_open:
         return await propose(partial(_decide_on_closed_issue, event), is_current=True)
     if not (meaning.releases or meaning.reopens):
-        return responses.build_ignored_response(_explain_unreleased_issue(node.config.issues.label, event))
+        return responses.build_ignored_response(_explain_why_issue_is_no_task(node.config.issues.label, event))
     if meaning.reopens:
         response = await propose(partial(_decide_on_reopened_issue, event), is_current=True)
         if response.status != HTTPStatus.OK or not meaning.releases:
@@ -214,7 +216,7 @@ def _convert_to_ingest_body(event: IssueEvent) -> dict[str, Any]:
     return {"issue": {**event.issue, "labels": labels or []}, "repository": event.repository}
 
 
-def _explain_unreleased_issue(label: str, event: IssueEvent) -> str:
+def _explain_why_issue_is_no_task(label: str, event: IssueEvent) -> str:
     """Explain why an open issue does not become a task."""
     if label not in event.labels:
         return f"issue {event.number} is not labelled {label}, and its author is not in issues.authors"
@@ -229,7 +231,10 @@ def _chart_supports_issue_tasks(node: Node) -> bool:
 
 
 def _decide_on_reopened_issue(event: IssueEvent, project: Project) -> TransitionIntent | web.Response:
-    """Return the transition TASK_REOPENED if the task was finished or dropped. Otherwise, ignore the event."""
+    """Return the transition TASK_REOPENED if the task of a reopened issue was finished or dropped.
+
+    Otherwise, return a response that ignores the event.
+    """
     name, task = _find_issue_task(event, project)
     if task is None or not (task.state in ("DROPPED", "MERGED") or task.is_completed_by_caller):
         return responses.build_ignored_response(f"there is no finished task {name}")
@@ -244,9 +249,10 @@ def _decide_on_reopened_issue(event: IssueEvent, project: Project) -> Transition
 def _decide_on_label_change(
     event: IssueEvent, releasing: frozenset[str], project: Project
 ) -> TransitionIntent | web.Response:
-    """Return the transition TASK_STEERED with a note, if the label has been removed or added again.
+    """Return the transition TASK_STEERED with a note that one of the ``releasing`` labels, which turn an issue into a
+    task, was removed or added again. Return a response that ignores the event if neither has happened.
 
-    Gitea's events do not say that themselves.
+    The note is needed because Gitea's events do not say which label has changed.
     """
     name, task = _find_issue_task(event, project)
     text = hash_title_and_text(lenient.get_text(event.issue, "title"), lenient.get_text(event.issue, "body"))
@@ -259,7 +265,11 @@ def _decide_on_label_change(
 
 
 def _decide_on_closed_issue(event: IssueEvent, project: Project) -> TransitionIntent | web.Response:
-    """Return the transition TASK_DROPPED, unless the task's work is kept or its merge may have closed the issue."""
+    """Return the transition TASK_DROPPED for the task of a closed issue.
+
+    Return a response that ignores the event if there is no such task, if the task's work must be kept, or if the merge
+    of its pull request may have closed the issue.
+    """
     name, task = _find_issue_task(event, project)
     if task is None:
         return responses.build_ignored_response(f"there is no task {name}")
@@ -280,9 +290,11 @@ def _decide_on_closed_issue(event: IssueEvent, project: Project) -> TransitionIn
 def _decide_on_released_issue(
     node: Node, issue: ReceivedIssue, meaning: _ClassifiedIssueEvent, needs_label_off: bool, project: Project
 ) -> adapter.RequestDecision:
-    """Return the transition TASKS_ADDED or TASK_EDITED for the issue.
+    """Decide what to do with an issue that may become a task: propose TASKS_ADDED or TASK_EDITED, or leave the board as
+    it is.
 
-    With ``needs_label_off``, accept only the text that the issue had when the label was added again.
+    With ``needs_label_off``, an edited text is accepted only if the issue had that text when its label was last removed
+    and added again.
     """
     regions, issue_details = as_project(project.regions), issues.select_storable_details(node, issue)
     name, wording = (
@@ -298,7 +310,7 @@ def _decide_on_released_issue(
     if task.removed:
         return _ignore_removed_task(name, task)
     if (task.title, task.text, task.outside) == (issue.title, issue.text, wording["outside"]):
-        if not (issue_details.differ_from_task(task) and can_change_task_text(task)):
+        if not (issue_details.differs_from_task(task) and can_change_task_text(task)):
             return ingest.build_already_added_decision(name, says)
     elif needs_label_off and read_latest_note(task, NoteTopic.LABEL) != hash_title_and_text(issue.title, issue.text):
         return responses.build_ignored_response(
@@ -331,7 +343,11 @@ def _build_task_id_fields(project: Project, name: str) -> dict[str, str]:
 
 
 async def _process_event_with_timeout(request: web.Request, event: IssueEvent, take: EventProcessor) -> web.Response:
-    """Process an event, and respond in time. If it is not decided by then, continue in the background."""
+    """Process a webhook event with ``take``, and return the response.
+
+    If the event is not decided within `RESPONSE_TIMEOUT_SECONDS`, respond with 202 and keep processing it in the
+    background.
+    """
     node, issue = request.app[NODE_APP_KEY], lenient.get_text(event.issue, "html_url", "url")
     issue_lock = request.app[ISSUE_LOCKS].setdefault(issue, asyncio.Lock())
     outcome: asyncio.Future[web.Response] = asyncio.get_running_loop().create_future()
@@ -363,7 +379,7 @@ async def _process_event_in_order(
                 if LATE_RESPONSE_KEY not in request:
                     told.set_exception(error)
                     return
-                stop_if_fatal(error, request.path)
+                exit_if_error_is_fatal(error, request.path)
                 _log.exception("handler raised", method=request.method, path=request.path)
                 response = responses.build_internal_error_response(request)
             if response.status != HTTPStatus.SERVICE_UNAVAILABLE or clock.monotonic() >= until:

@@ -1,1 +1,3 @@
-"""The sample project of `swoosh dev --sample`: a small repository with a design brief, and a scripted agent."""
+"""Contains the sample project of `swoosh dev --sample`: a small repository with a design brief, and a scripted
+agent.
+"""

@@ -1,4 +1,6 @@
-"""Creates the sample's repository, and gives the arguments with which `swoosh up` works on it."""
+"""Creates the git repository of the sample project, and builds the arguments with which `swoosh up` works on that
+repository.
+"""
 
 from __future__ import annotations
 
@@ -6,26 +8,26 @@ import shlex
 import shutil
 from pathlib import Path
 
-from cluster.agents.adapters.acp.adapter import SCRIPTED
+from cluster.agents.adapters.acp.adapter import SCRIPTED_AGENT_FLAG
 from cluster.agents.git.command import git
 from cluster.runtime.children import build_python_command
 from cluster.standins.sample import agent as scripted_agent
 
-NAME = "links"
-CHECK = "python3 -m unittest"
+SAMPLE_REPOSITORY_NAME = "links"
+SAMPLE_CHECK_COMMAND = "python3 -m unittest"
 
 
-async def create_repository(folder: Path) -> Path:
-    """Create the repository in ``folder``, unless it is there already. Return its path.
+async def create_sample_repository(folder: Path) -> Path:
+    """Create the sample project's git repository in ``folder``, unless it exists already. Return the repository's path.
 
     Raises:
-        GitError, OSError: it cannot be created.
+        GitError, OSError: the repository cannot be created.
     """
-    top, draft = folder / NAME, folder / f".{NAME}.draft"
+    top, draft = folder / SAMPLE_REPOSITORY_NAME, folder / f".{SAMPLE_REPOSITORY_NAME}.draft"
     if top.exists():
         return top
     shutil.rmtree(draft, ignore_errors=True)
-    for name, content in scripted_agent.read_project()["files"].items():
+    for name, content in scripted_agent.read_sample_project()["files"].items():
         (draft / name).parent.mkdir(parents=True, exist_ok=True)
         (draft / name).write_text(content)
     await git(draft, "init", "--quiet", "--initial-branch=main")
@@ -37,17 +39,22 @@ async def create_repository(folder: Path) -> Path:
 
 
 def build_up_arguments(top: Path, agent: str | None = None) -> list[str]:
-    """Return the arguments of `swoosh up` for the sample in ``top``. Without an ``agent``, scripts take the seats.
+    """Return the arguments of `swoosh up` for the sample repository at ``top``.
+
+    If no ``agent`` is given, the scripted agent fills all council roles.
 
     Raises:
-        OSError: the scripts' program cannot be written next to the repository.
+        OSError: the scripted agent's launcher cannot be written next to the repository.
     """
-    agent = agent or shlex.join(("acp", SCRIPTED, str(_write_program(top.with_name("scripted")))))
-    return [str(top), "--brief", str(top / "BRIEF.md"), "--yes", "--check", CHECK, "--agent", agent]
+    agent = agent or shlex.join(("acp", SCRIPTED_AGENT_FLAG, str(_write_agent_launcher(top.with_name("scripted")))))
+    return [str(top), "--brief", str(top / "BRIEF.md"), "--yes", "--check", SAMPLE_CHECK_COMMAND, "--agent", agent]
 
 
-def _write_program(path: Path) -> Path:
-    """Write a program that runs the scripted agent. Agents are known by the name of their program."""
+def _write_agent_launcher(path: Path) -> Path:
+    """Write a shell script at ``path`` that starts the scripted agent, and return the path.
+
+    The script is needed because SWOOSH names an agent after its program.
+    """
     path.write_text(f"#!/bin/sh\nexec {shlex.join(build_python_command(scripted_agent.__name__))}\n")
     path.chmod(0o755)
     return path

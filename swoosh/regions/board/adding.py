@@ -31,14 +31,14 @@ from swoosh.regions.board.fields import (
     Paths,
     Priority,
     Source,
-    check_ids,
+    check_task_ids,
 )
 from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import PRIORITY_NORMAL, BoardTask, Goal, IssueDetails, PlanOrigin, Tasks
 
 
 class NewOrigin(Inputs, frozen=True):
-    """Names the plan file that a task comes from. ``PlanOrigin`` explains the fields."""
+    """Names the plan file that a new task comes from. ``PlanOrigin`` explains the fields."""
 
     file: Path
     digest: OptionalWord = ""
@@ -47,16 +47,20 @@ class NewOrigin(Inputs, frozen=True):
 
 
 class NewIssueDetails(Inputs, frozen=True):
-    """Gives the labels and the priority of a task's issue. They only inform."""
+    """Gives the labels and the priority that a task's issue has at the forge.
+
+    They are only for information, and no rule depends on them.
+    """
 
     labels: Annotated[tuple[Word, ...], Meta(max_length=limits.ISSUE_LABELS_MAX)] = ()
     priority: Word | None = None
 
 
 class NewTask(Inputs, frozen=True):
-    """Describes a task to add. ``BoardTask`` explains the fields.
+    """Describes a task to add to the board. ``BoardTask`` explains the fields.
 
-    With ``goal``, the task asks for a plan. With ``auto_accept``, that plan needs no approval.
+    If ``goal`` is true, the task asks an agent to propose a plan of further tasks. If ``auto_accept`` is also true,
+    that plan needs no approval.
     """
 
     id: str
@@ -76,8 +80,8 @@ class NewTask(Inputs, frozen=True):
     acceptance: Text | UnsetType = UNSET
 
     def __post_init__(self) -> None:
-        check_ids("id", self.id)
-        check_ids("after", *self.after)
+        check_task_ids("id", self.id)
+        check_task_ids("after", *self.after)
         check_distinct("after", self.after)
         if self.auto_accept and not self.goal:
             raise ValueError("auto_accept: name it only together with goal")
@@ -100,27 +104,30 @@ def tasks_fit_v2(c: Context) -> Verdict:
     """Reads the board; refuses an id that is taken, an unknown dependency, a dependency cycle, and too many unfinished
     tasks."""
     new = c.inputs.tasks
-    problems = describe_clashes(c.regions.tasks, [(task.id, task.after) for task in new])
-    problems += describe_overflow(c, len(new))
+    problems = describe_new_task_problems(c.regions.tasks, [(task.id, task.after) for task in new])
+    problems += describe_task_limit_overflow(c, len(new))
     return refused(*problems) if problems else passed(f"{len(new)} new tasks")
 
 
-def describe_clashes(board: Tasks, new: Sequence[tuple[str, tuple[str, ...]]]) -> list[str]:
-    """Say why tasks with these ids and dependencies cannot be added, however much room the board has."""
+def describe_new_task_problems(board: Tasks, new: Sequence[tuple[str, tuple[str, ...]]]) -> list[str]:
+    """Return a sentence for each reason why the tasks ``new``, given as ids with their dependencies, cannot be
+    added: an id is taken, a dependency is unknown, or the dependencies form a cycle.
+    """
     graph, counts = dict(new), Counter(name for name, _ in new)
     taken = (name for name in graph if name in board.entries or counts[name] > 1)
     problems = [f"there already is a task {name}; choose another id" for name in taken]
-    problems += dependencies.describe_unknown(graph, board.entries)
+    problems += dependencies.describe_unknown_dependencies(graph, board.entries)
     if blocked := dependencies.find_blocked_by_cycles(graph):
         problems.append(f"tasks wait for each other: {', '.join(blocked)}")
     return problems
 
 
-def describe_overflow(c: Context, more: int) -> list[str]:
-    """Return one sentence if the board has no room for this many more unfinished tasks, and otherwise none.
+def describe_task_limit_overflow(c: Context, more: int) -> list[str]:
+    """Return a list with one sentence if adding ``more`` unfinished tasks would exceed the board's limit, and otherwise
+    an empty list.
 
-    Since statechart 6, the tasks that WHOOSH's callers have completed do not count. The guards that call this function
-    have kept their names, because callers react to those.
+    Since statechart version 6, the tasks that WHOOSH's callers have completed do not count toward the limit. The guards
+    that call this function were not renamed for that change, because callers react to the names of guards.
     """
     board = c.regions.tasks
     if not more or len(board.entries) + more <= limits.TASKS_MAX:
@@ -153,7 +160,10 @@ def follow_ups_allowed(c: Context) -> Verdict:
 
 
 def _is_signed_by_agent(c: Context) -> bool:
-    """Say whether the signer has only an agent's rights. Nodes add the tasks of forges and of WHOOSH's callers."""
+    """Return whether the proposal's signer has only an agent's rights.
+
+    That is not so for operators and proposers, or for a node that signs on behalf of a forge or of WHOOSH's callers.
+    """
     return c.signer == c.principal and not {"operator", "proposer:*", "proposer:execution"} & set(c.roles)
 
 
@@ -175,19 +185,19 @@ def acceptance_from_operator(c: Context) -> Verdict:
 def add_tasks_v3(c: Context) -> Mapping[str, Any]:
     """Put the tasks on the board. If an agent adds them, count them and record that agent in each."""
     board = c.regions.tasks
-    new = [(sent.id, _make_task(sent, c.now_ms)) for sent in c.inputs.tasks]
+    new = [(sent.id, _build_board_task(sent, c.now_ms)) for sent in c.inputs.tasks]
     if _is_signed_by_agent(c):
         new = [(name, replace(task, added_by=c.principal)) for name, task in new]
         board = replace(board, follow_ups=(board.follow_ups or 0) + len(new))
     return {"tasks": append_tasks(board, new, c.now_ms)}
 
 
-def _make_task(sent: NewTask, now_ms: int) -> BoardTask:
+def _build_board_task(sent: NewTask, now_ms: int) -> BoardTask:
     return BoardTask(
         title=sent.title,
         text=sent.text,
         after=sent.after,
-        priority=convert_priority(sent.priority),
+        priority=convert_to_stored_priority(sent.priority),
         labels=sent.labels or UNSET,
         files=sent.files or UNSET,
         source=sent.source,
@@ -200,12 +210,12 @@ def _make_task(sent: NewTask, now_ms: int) -> BoardTask:
     )
 
 
-def convert_priority(priority: int) -> int | UnsetType:
-    """Return a priority as a task stores it. The normal one is left out."""
+def convert_to_stored_priority(priority: int) -> int | UnsetType:
+    """Return ``priority`` in the form that a task stores, which is UNSET for the normal priority."""
     return UNSET if priority == PRIORITY_NORMAL else priority
 
 
 def append_tasks(board: Tasks, new: Iterable[tuple[str, BoardTask]], now_ms: int) -> Tasks:
-    """Return the board with these tasks added, and numbered in their order."""
+    """Return a copy of ``board`` with the tasks ``new`` added, and numbered consecutively after the existing tasks."""
     numbered = enumerate(new, len(board.entries) + 1)
     return replace_tasks(board, ((name, replace(task, number=n, since_ms=now_ms)) for n, (name, task) in numbered))

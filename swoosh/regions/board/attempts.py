@@ -15,21 +15,24 @@ from msgspec.structs import replace
 from swoosh import budgets, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Word, check_hashes, check_member
-from swoosh.regions.board.fields import Amount, OptionalWord, check_commits
+from swoosh.regions.board.fields import Amount, OptionalWord, check_commit_hashes
 from swoosh.regions.board.messages import mark_messages_read
 from swoosh.regions.board.tasks import get_named_task, list_authors, refuse_unknown_task, replace_named_task
 from swoosh.regions.board.usage import UsageReport, add_usage
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Tasks, Usage, UsageTotal
 
 REASON_CHARS_KEPT = 300
-"""The record of an attempt keeps this much of a reason. The task's ``reasons`` and the log have all of it."""
+"""Limits how many characters of a reason the record of an attempt keeps.
+
+The task's ``reasons`` and the log keep the full text.
+"""
 
 
 class AttemptReport(Inputs, frozen=True):
-    """Holds what an agent says about its attempt. ``Attempt`` explains most fields.
+    """Holds an agent's report about its attempt at a task. ``Attempt`` explains most fields.
 
-    ``wrote`` is false if the agent has changed nothing. ``messages`` is the number of the task's messages that it has
-    received. An agent that leaves that out may submit with unread ones.
+    ``wrote`` is false if the agent has changed nothing. ``messages`` is the number of the task's messages that the
+    agent has received. If the agent leaves ``messages`` out, it may submit although there are unread messages.
     """
 
     number: Count
@@ -43,7 +46,7 @@ class AttemptReport(Inputs, frozen=True):
 
     def __post_init__(self) -> None:
         if self.base:
-            check_commits("base", self.base)
+            check_commit_hashes("base", self.base)
         if self.transcript:
             check_hashes("transcript", self.transcript)
 
@@ -64,7 +67,9 @@ def attempt_current(c: Context) -> Verdict:
 
 
 def make_attempt_record(c: Context, outcome: str, *, cause: str = "", reason: str = "") -> Attempt:
-    """Return the record of the attempt that has the claim on the named task, and that ends now."""
+    """Build the record of the running attempt at the task that the step names, as an attempt that ends now with
+    ``outcome``.
+    """
     task = get_named_task(c)
     return Attempt(
         number=task.claims,
@@ -81,12 +86,14 @@ def make_attempt_record(c: Context, outcome: str, *, cause: str = "", reason: st
 
 
 def end_attempt(c: Context, task: BoardTask, attempt: Attempt, report: AttemptReport | None) -> Tasks:
-    """Return the board with ``task`` in the place of the named one, and with the record of the attempt that ends now.
+    """Return the board in which ``task`` replaces the task that the step names, with the record ``attempt`` added to
+    its attempts.
 
-    The agent's report completes the record. The usage that no heartbeat has reported is added.
+    The agent's ``report``, if there is one, completes the record. Any usage that no heartbeat has reported yet is added
+    to the totals.
     """
     if report is not None:
-        attempt = _apply_report(attempt, report)
+        attempt = _apply_attempt_report(attempt, report)
         task = mark_messages_read(task, report.messages or 0)
     unreported = replace(budgets.total_of(attempt), usage=budgets.growth(task.so_far or Usage(), attempt.usage))
     ended = replace(task, attempts=append_attempt(task, attempt), so_far=UNSET, request=UNSET)
@@ -94,8 +101,10 @@ def end_attempt(c: Context, task: BoardTask, attempt: Attempt, report: AttemptRe
 
 
 def interrupt_attempt(c: Context, task: BoardTask, reason: str) -> Tasks:
-    """Return the board with ``task`` in the place of the named one. If that was claimed, record that its attempt was
-    stopped."""
+    """Return the board in which ``task`` replaces the task that the step names.
+
+    If the task was claimed, also record that its running attempt was stopped for ``reason``.
+    """
     before = get_named_task(c)
     if before.state != "CLAIMED":
         return replace_named_task(c, task)
@@ -146,16 +155,16 @@ def attempt_past(c: Context) -> Verdict:
 
 @effect
 def record_attempt_v2(c: Context) -> Mapping[str, Any]:
-    """Add the record of a review, or complete that of an attempt which was interrupted, and add its usage.
+    """Add the record of a review, or complete the record of an interrupted attempt, and add the reported usage.
 
-    A worker that has changed something is an author, however its claim has ended.
+    A worker that has changed something counts as an author of the task, however its claim has ended.
     """
     task, sent, report = get_named_task(c), c.inputs, c.inputs.attempt
     if sent.role == "work" and report.wrote:
         task = replace(task, authors={c.principal: report.number, **(task.authors or {})})
     recorded = _find_work_attempt(task, report.number) if sent.role == "work" else None
     if recorded:
-        attempt = _apply_report(replace(recorded, cause=sent.cause or recorded.cause), report)
+        attempt = _apply_attempt_report(replace(recorded, cause=sent.cause or recorded.cause), report)
         records, more = replace_attempt(task, recorded, attempt), _compute_usage_correction(recorded, attempt)
     else:
         attempt = Attempt(
@@ -169,13 +178,13 @@ def record_attempt_v2(c: Context) -> Mapping[str, Any]:
             cause=sent.cause,
             reason=sent.reason[:REASON_CHARS_KEPT],
         )
-        attempt = _apply_report(attempt, report)
+        attempt = _apply_attempt_report(attempt, report)
         records, more = append_attempt(task, attempt), budgets.total_of(attempt)
     return {"tasks": add_usage(c, replace(task, attempts=records), more, attempt.ended_ms)}
 
 
 def _compute_usage_correction(old: Attempt, new: Attempt) -> UsageTotal:
-    """Return what to add to totals that count an attempt as ``old``, so that they count it as ``new``."""
+    """Return the amount to add to the usage totals when an attempt's record is corrected from ``old`` to ``new``."""
     before, after = budgets.total_of(old), budgets.total_of(new)
     return UsageTotal(
         budgets.growth(old.usage, new.usage),
@@ -188,17 +197,23 @@ def _compute_usage_correction(old: Attempt, new: Attempt) -> UsageTotal:
 
 
 def append_attempt(task: BoardTask, attempt: Attempt) -> tuple[Attempt, ...]:
-    """Return the task's latest records, ending with this one."""
+    """Return the task's attempt records with ``attempt`` appended.
+
+    The oldest records are dropped if there are too many.
+    """
     return (*(task.attempts or ()), attempt)[-limits.ATTEMPTS_KEPT :]
 
 
 def replace_attempt(task: BoardTask, old: Attempt, new: Attempt) -> tuple[Attempt, ...]:
-    """Return the task's records with ``new`` in the place of ``old``."""
+    """Return the task's attempt records, with the record ``old`` replaced by ``new``."""
     return tuple(new if each is old else each for each in task.attempts or ())
 
 
-def mark_last_attempt(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
-    """Return the task's records after its submission was turned down. The attempt that made it gets this outcome."""
+def set_submitted_attempt_outcome(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
+    """Return the task's attempt records after its submission was turned down.
+
+    The attempt that made the submission gets the given ``outcome`` and ``reason``.
+    """
     last = task.ended_claim
     if last is None or last.outcome != "submitted":
         return task.attempts
@@ -209,7 +224,7 @@ def _find_work_attempt(task: BoardTask, number: int) -> Attempt | None:
     return next((each for each in task.attempts or () if (each.role, each.number) == ("work", number)), None)
 
 
-def _apply_report(attempt: Attempt, report: AttemptReport) -> Attempt:
+def _apply_attempt_report(attempt: Attempt, report: AttemptReport) -> Attempt:
     used = budgets.larger(attempt.usage, report.usage.usage)
     return replace(
         attempt, base=report.base, merges=report.merges, usage=used, transcript=report.transcript, kind=report.kind

@@ -15,53 +15,55 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.hashing import is_commit
 from swoosh.inputs import Inputs, OptionalText, check_distinct, check_hashes, check_member
-from swoosh.regions.board.fields import check_commits, check_ids
+from swoosh.regions.board.fields import check_commit_hashes, check_task_ids
 from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, Tasks
 
 MACHINE_CHARS_MAX = 32
 
-Duration = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
+DurationMs = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
 
 
 @inputs
 class CheckStart(Inputs, frozen=True):
-    """Says what is being checked, and after what time the check is stopped."""
+    """Says which tasks a merger is checking and for what ``purpose``, and after how many milliseconds the check
+    times out.
+    """
 
     purpose: str
-    timeout_ms: Duration
+    timeout_ms: DurationMs
     tasks: Annotated[tuple[str, ...], Meta(max_length=limits.MERGE_BATCH_MAX)] = ()
 
     def __post_init__(self) -> None:
         check_member("purpose", self.purpose, CheckPurpose)
-        check_ids("tasks", *self.tasks)
+        check_task_ids("tasks", *self.tasks)
 
 
 @effect
 def start_check(c: Context) -> Mapping[str, Any]:
-    """Record what is being checked."""
+    """Record the check that a merger has started, with its tasks and its deadline."""
     board, sent = c.regions.tasks, c.inputs
     running = RunningCheck(sent.purpose, sent.tasks, c.now_ms, c.now_ms + sent.timeout_ms)
     return {"tasks": replace(board, queue=replace(board.queue or MergeQueue(), running=running))}
 
 
 class CheckedSubmission(Inputs, frozen=True):
-    """Names a task, and the commit of it that a check has included."""
+    """Names a task, and the task's submitted commit that a merger's check has included."""
 
     task: str
     commit: str
 
     def __post_init__(self) -> None:
-        check_ids("task", self.task)
-        check_commits("commit", self.commit)
+        check_task_ids("task", self.task)
+        check_commit_hashes("commit", self.commit)
 
 
 @inputs
 class CheckReport(Inputs, frozen=True):
-    """Reports how the commands ``setup`` and ``command`` have ended on a tree.
+    """Reports the result of running the commands ``setup`` and ``command`` on a git tree.
 
-    ``submissions`` are those that were merged into the target for it. ``failure`` is the end of the output, if the
-    commands failed. ``Check`` explains the other fields.
+    ``submissions`` are the submissions that were merged into the target branch to make that tree. ``failure`` is the
+    end of the output, if the commands failed. ``Check`` explains the other fields.
     """
 
     purpose: str
@@ -70,7 +72,7 @@ class CheckReport(Inputs, frozen=True):
     command: OptionalText = ""
     setup: OptionalText = ""
     submissions: Annotated[tuple[CheckedSubmission, ...], Meta(max_length=limits.MERGE_BATCH_MAX)] = ()
-    duration_ms: Duration = 0
+    duration_ms: DurationMs = 0
     output: str = ""
     failure: OptionalText = ""
     machine: Annotated[str, Meta(max_length=MACHINE_CHARS_MAX)] = ""
@@ -96,12 +98,18 @@ def check_current(c: Context) -> Verdict:
 
 @effect
 def record_check(c: Context) -> Mapping[str, Any]:
-    """Add the check to the latest ones, and to those of each task whose accepted commit it has included."""
-    return {"tasks": with_check(c.regions.tasks, c.inputs, c.now_ms)}
+    """Add the finished check to the merge queue's latest checks, and to the checks of each task whose accepted
+    commit it has included.
+    """
+    return {"tasks": add_finished_check(c.regions.tasks, c.inputs, c.now_ms)}
 
 
-def with_check(board: Tasks, sent: CheckReport, now_ms: int) -> Tasks:
-    """Return the board after a check has ended. It is flaky if it has passed where it failed the time before."""
+def add_finished_check(board: Tasks, sent: CheckReport, now_ms: int) -> Tasks:
+    """Return a copy of ``board`` with the finished check ``sent`` recorded in the merge queue and in the checked tasks.
+
+    The check is marked as flaky if it has passed, although the previous check of the same tree, with the same commands
+    and on the same machine, failed.
+    """
     queue, rules, has_passed = board.queue or MergeQueue(), board.rules.check_hash, sent.outcome == CheckOutcome.PASSED
     alike = [each for each in queue.checks if (each.tree, each.rules, each.machine) == (sent.tree, rules, sent.machine)]
     check = Check(

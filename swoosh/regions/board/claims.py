@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from swoosh import budgets
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word
-from swoosh.regions.board.fields import Lease
+from swoosh.regions.board.fields import LeaseMs
 from swoosh.regions.board.messages import mark_messages_read
 from swoosh.regions.board.tasks import (
     append_reason,
@@ -35,7 +35,7 @@ class TaskClaim(Inputs, frozen=True):
 
     task: str
     agent: Word
-    lease_ms: Lease
+    lease_ms: LeaseMs
 
 
 @guard
@@ -55,7 +55,7 @@ def task_ready(c: Context) -> Verdict:
 
 @effect
 def take_task_v2(c: Context) -> Mapping[str, Any]:
-    """Record the claim, and its owner as an author. The task no longer waits for anything.
+    """Record the claim, and add the claiming agent to the task's authors. Clear anything that the task was waiting for.
 
     The branch and the commit of an earlier attempt stay, so that the work can go on from there.
     """
@@ -80,13 +80,16 @@ def take_task_v2(c: Context) -> Mapping[str, Any]:
 
 @inputs
 class Heartbeat(Inputs, frozen=True):
-    """Extends a claim. It may say how the work goes, what the attempt has used, and how many messages it has had.
+    """Extends an agent's claim on a task.
 
-    ``withdraws`` says that the agent no longer waits for an answer to its request.
+    It may also give a progress ``note``, the attempt's ``usage`` so far, and the number of ``messages`` that the agent
+    has received.
+
+    ``withdraws`` says that the agent no longer waits for an answer to its open request.
     """
 
     task: str
-    lease_ms: Lease
+    lease_ms: LeaseMs
     note: OptionalText = ""
     usage: UsageReport = UsageReport()
     messages: Count = 0
@@ -144,7 +147,7 @@ def another_try_left(c: Context) -> Verdict:
 
 @effect
 def count_failed_try(c: Context) -> Mapping[str, Any]:
-    """Count a failure, and keep its reason. The claim stays as it is."""
+    """Count a failed attempt at the task, and record its reason. The agent keeps its claim."""
     task = get_named_task(c)
     failed = replace(task, failures=task.failures + 1, reasons=append_reason(task, c.inputs.reason))
     return {"tasks": replace_named_task(c, failed)}

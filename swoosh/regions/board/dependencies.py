@@ -6,12 +6,12 @@ from collections.abc import Mapping
 
 from swoosh.state import BoardTask
 
-Graph = Mapping[str, tuple[str, ...]]
-"""Maps the id of each task to the ids of the tasks that it comes after."""
+DependencyGraph = Mapping[str, tuple[str, ...]]
+"""Maps the id of each task to the ids of the tasks that it depends on."""
 
 
 def depends_on(tasks: Mapping[str, BoardTask], name: str, other: str) -> bool:
-    """Say whether the task ``name`` is ``other``, or comes after it, directly or through further tasks."""
+    """Return whether the task ``name`` is the task ``other``, or depends on it directly or indirectly."""
     found, waiting = {name}, [name]
     while waiting:
         for each in tasks[waiting.pop()].after:
@@ -21,7 +21,7 @@ def depends_on(tasks: Mapping[str, BoardTask], name: str, other: str) -> bool:
     return other in found
 
 
-def describe_unknown(graph: Graph, tasks: Mapping[str, BoardTask]) -> list[str]:
+def describe_unknown_dependencies(graph: DependencyGraph, tasks: Mapping[str, BoardTask]) -> list[str]:
     """Return a sentence for each dependency that is neither in the graph nor among the board's tasks."""
     return [
         f"task {name} waits for {other[:80]}, which is not on the board"
@@ -31,8 +31,10 @@ def describe_unknown(graph: Graph, tasks: Mapping[str, BoardTask]) -> list[str]:
     ]
 
 
-def find_blocked_by_cycles(graph: Graph) -> list[str]:
-    """Return the tasks that can never begin, because they are in a cycle or wait for one. This takes linear time."""
+def find_blocked_by_cycles(graph: DependencyGraph) -> list[str]:
+    """Return the ids of the tasks in ``graph`` that can never begin, because they are in a dependency cycle or
+    depend on a task in a cycle. The search takes linear time.
+    """
     missing = {name: sum(other in graph for other in others) for name, others in graph.items()}
     dependents: dict[str, list[str]] = {}
     for name, others in graph.items():
@@ -47,8 +49,10 @@ def find_blocked_by_cycles(graph: Graph) -> list[str]:
     return sorted(name for name, count in missing.items() if count)
 
 
-def add_ancestors(graph: Graph, tasks: Mapping[str, BoardTask]) -> Graph:
-    """Return the graph together with the dependencies of every task on the board to which it leads."""
+def add_transitive_dependencies(graph: DependencyGraph, tasks: Mapping[str, BoardTask]) -> DependencyGraph:
+    """Return a copy of ``graph`` that also has every task in ``tasks`` on which the graph's tasks depend, directly
+    or indirectly, each with its own dependencies.
+    """
     found, waiting = dict(graph), [other for others in graph.values() for other in others]
     while waiting:
         if (name := waiting.pop()) not in found:

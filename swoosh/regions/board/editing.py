@@ -1,6 +1,6 @@
-"""Changes tasks that are on the board already, so that they follow their plan file or their issue.
+"""Changes tasks that are already on the board, so that they stay in sync with their plan file or their issue.
 
-What a task asks for can change only while nobody works on it, because the work follows the text.
+A task's instructions can change only while nobody works on the task, because work in progress is based on them.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, OptionalText, Text, check_distinct
 from swoosh.regions.board import adding, dependencies, usage
-from swoosh.regions.board.fields import AFTER_MAX, Body, Dependencies, Labels, Order, Paths, Priority
+from swoosh.regions.board.fields import NEEDED_TASKS_MAX, Body, Dependencies, Labels, Order, Paths, Priority
 from swoosh.regions.board.tasks import (
     get_named_task,
     move_to_state,
@@ -68,7 +68,8 @@ def edit_task_v2(c: Context) -> Mapping[str, Any]:
 class Revision(Inputs, frozen=True):
     """Describes the changes to one task. A field that is left out stays as it is.
 
-    ``drop`` and ``reopen`` give the reason for doing so. An empty ``acceptance`` removes the task's command.
+    A non-empty ``drop`` or ``reopen`` drops or reopens the task, and gives the reason. An empty ``acceptance`` removes
+    the task's acceptance command.
     """
 
     id: str
@@ -90,8 +91,10 @@ class Revision(Inputs, frozen=True):
             raise ValueError("drop: leave it out to reopen the task")
 
     @property
-    def changes_the_work(self) -> bool:
-        """Says whether an attempt that has begun would be wrong or in vain afterwards."""
+    def invalidates_started_work(self) -> bool:
+        """Return whether this revision drops the task or changes its instructions, so that an attempt that has
+        already begun would be wrong or useless.
+        """
         instructions = (self.title, self.text, self.after, self.acceptance)
         return bool(self.drop) or any(each is not UNSET for each in instructions)
 
@@ -113,10 +116,12 @@ def revisions_fit(c: Context) -> Verdict:
     tasks, revisions = c.regions.tasks.entries, c.inputs.tasks
     graph = {each.id: each.after for each in revisions if each.after is not UNSET}
     problems = [problem for each in revisions if (problem := _describe_revision_problem(tasks.get(each.id), each))]
-    problems += dependencies.describe_unknown(graph, tasks)
-    problems += adding.describe_overflow(c, sum(bool(each.reopen) for each in revisions))
-    if not problems and (blocked := dependencies.find_blocked_by_cycles(dependencies.add_ancestors(graph, tasks))):
-        problems.append(f"tasks would wait for each other: {', '.join(blocked[:AFTER_MAX])}")
+    problems += dependencies.describe_unknown_dependencies(graph, tasks)
+    problems += adding.describe_task_limit_overflow(c, sum(bool(each.reopen) for each in revisions))
+    if not problems and (
+        blocked := dependencies.find_blocked_by_cycles(dependencies.add_transitive_dependencies(graph, tasks))
+    ):
+        problems.append(f"tasks would wait for each other: {', '.join(blocked[:NEEDED_TASKS_MAX])}")
     return refused(*problems) if problems else passed(f"{len(revisions)} tasks are revised")
 
 
@@ -125,7 +130,7 @@ def _describe_revision_problem(task: BoardTask | None, sent: Revision) -> str | 
         return f"there is no task {sent.id[:80]} on the board"
     if sent.reopen:
         return None if task.state == "DROPPED" else f"task {sent.id} is {task.state}, and was not dropped"
-    if sent.changes_the_work and task.state not in ("OPEN", "STUCK"):
+    if sent.invalidates_started_work and task.state not in ("OPEN", "STUCK"):
         return f"task {sent.id} is {task.state}; its work follows its present text, so stop or reject it first"
     return None
 
@@ -135,7 +140,7 @@ def revise_tasks_v2(c: Context) -> Mapping[str, Any]:
     """Change, drop or reopen each task as its revision says. A task that is reopened gets all its tries back."""
     board, revised = c.regions.tasks, []
     for sent in c.inputs.tasks:
-        task = replace(board.entries[sent.id], **_list_changed_fields(sent))
+        task = replace(board.entries[sent.id], **_collect_revised_fields(sent))
         if sent.drop:
             task = replace(move_to_state(task, "DROPPED", c.now_ms), note=sent.drop)
         elif sent.reopen:
@@ -144,14 +149,14 @@ def revise_tasks_v2(c: Context) -> Mapping[str, Any]:
     return {"tasks": replace_tasks(board, revised)}
 
 
-def _list_changed_fields(sent: Revision) -> dict[str, Any]:
-    """Return the fields that the revision names, as a task stores them."""
+def _collect_revised_fields(sent: Revision) -> dict[str, Any]:
+    """Return the task fields that the revision ``sent`` changes, with their values in the form that a task stores."""
     given = {name: value for name, value in asdict(sent).items() if value is not UNSET}
     changed: dict[str, Any] = {}
     changed |= {name: value for name, value in given.items() if name in ("title", "text", "after", "order")}
     changed |= {name: value or UNSET for name, value in given.items() if name in ("labels", "files", "acceptance")}
     if sent.priority is not UNSET:
-        changed["priority"] = adding.convert_priority(sent.priority)
+        changed["priority"] = adding.convert_to_stored_priority(sent.priority)
     if sent.origin is not UNSET:
         changed["origin"] = PlanOrigin(**asdict(sent.origin))
     if sent.acceptance is not UNSET:

@@ -20,9 +20,9 @@ from swoosh.regions.board import attempts, messages, questions, stopping, usage
 from swoosh.regions.board.tasks import get_named_task, list_authors, refuse_unknown_task, reopen, replace_named_task
 from swoosh.state import BoardTask, HandledEvents, RequestKind, SteeringAction, TaskState
 
-Time = Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
-Events = Annotated[dict[Word, Time], Meta(max_length=limits.FORGE_EVENTS_KEPT)]
-"""Maps the id of each event to its time by the forge's clock."""
+EventTimeMs = Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+ForgeEventTimes = Annotated[dict[Word, EventTimeMs], Meta(max_length=limits.FORGE_EVENTS_KEPT)]
+"""Maps the id of each comment, review or other event at a forge to its time by the forge's clock, in milliseconds."""
 
 
 @guard
@@ -31,13 +31,17 @@ def events_unhandled(c: Context) -> Verdict:
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return refuse_unknown_task(sent.task)
-    if again := sorted(event for event, at_ms in sent.events.items() if task.has_handled(event, at_ms)):
+    if again := sorted(event for event, at_ms in sent.events.items() if task.has_handled_event(event, at_ms)):
         return refused(f"the event {again[0]} has been acted on already; read the board again")
     return passed(f"{len(sent.events)} events are new")
 
 
 def add_handled_events(task: BoardTask, events: Mapping[str, int]) -> HandledEvents | UnsetType:
-    """Return the task's handled events together with these. Of too many, only the time of the oldest is kept."""
+    """Return the task's record of handled forge events, with ``events`` added.
+
+    If there are too many events, the oldest are forgotten, and the record keeps only the time before which all events
+    count as handled.
+    """
     handled = task.handled or HandledEvents()
     oldest_first = sorted({**handled.latest, **events}.items(), key=lambda each: (each[1], each[0]))
     forgotten, kept = oldest_first[: -limits.FORGE_EVENTS_KEPT], oldest_first[-limits.FORGE_EVENTS_KEPT :]
@@ -47,16 +51,18 @@ def add_handled_events(task: BoardTask, events: Mapping[str, int]) -> HandledEve
 
 @inputs
 class Steering(Inputs, frozen=True):
-    """Says what the person ``by`` wants, in which ``events`` at the forge, and in which words (``reason``).
+    """Gives a command that the person ``by`` has given for a task at the forge.
 
-    ``action`` is message, answer, retry, drop, or nothing if the events are only to be recorded as handled. With
-    ``state``, the step is refused if the task is in another state by now.
+    ``events`` are the forge's events that contain the command, and ``reason`` is the person's text.
+
+    ``action`` is message, answer, retry, drop, or nothing if the events are only to be recorded as handled. If
+    ``state`` is given, the step is refused unless the task is still in that state.
     """
 
     task: str
     action: str
     by: Word
-    events: Events
+    events: ForgeEventTimes
     reason: OptionalText = ""
     state: str = ""
 
@@ -79,7 +85,7 @@ def steering_possible(c: Context) -> Verdict:
         return refuse_unknown_task(sent.task)
     possible = {
         SteeringAction.MESSAGE: not task.is_finished,
-        SteeringAction.ANSWER: questions.waits_for_answer(task) or _may_answer_request(task, sent.reason),
+        SteeringAction.ANSWER: questions.is_waiting_for_answer(task) or _may_answer_request(task, sent.reason),
         SteeringAction.RETRY: task.state == "STUCK" or task.is_finished,
         SteeringAction.DROP: task.state not in ("MERGED", "DROPPED"),
         SteeringAction.NOTHING: True,
@@ -90,7 +96,10 @@ def steering_possible(c: Context) -> Verdict:
 
 
 def _may_answer_request(task: BoardTask, answer: str) -> bool:
-    """Say whether a comment may give this answer to the running agent. Only an operator may grant a permission."""
+    """Return whether a comment at the forge may give ``answer`` to the open request of the task's running agent.
+
+    A comment may answer only a question, because only an operator may grant a permission.
+    """
     request = task.open_request
     if request is None or request.kind != RequestKind.QUESTION:
         return False
@@ -99,8 +108,11 @@ def _may_answer_request(task: BoardTask, answer: str) -> bool:
 
 @effect
 def steer_task(c: Context) -> Mapping[str, Any]:
-    """Record the events as handled. Keep the message or the answer, open the task again with all its tries, or drop it.
-    A budget that is spent stays spent."""
+    """Record the forge's events as handled, and carry out the action: store the message or the answer, reopen the task
+    with its failures reset, or drop the task.
+
+    A task that has spent its budget gets no new budget.
+    """
     sent, action = c.inputs, SteeringAction(c.inputs.action)
     task = replace(get_named_task(c), handled=add_handled_events(get_named_task(c), sent.events))
     if action == SteeringAction.DROP:

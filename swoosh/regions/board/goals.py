@@ -16,13 +16,13 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, passed, refused
 from swoosh.inputs import Inputs, Text, check_distinct
 from swoosh.regions.board import adding
-from swoosh.regions.board.fields import Body, Dependencies, Labels, Paths, Priority, check_ids
+from swoosh.regions.board.fields import Body, Dependencies, Labels, Paths, Priority, check_task_ids
 from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
 
 
 class TaskDraft(Inputs, frozen=True):
-    """Describes a task that a plan proposes. ``BoardTask`` explains the fields."""
+    """Describes a task that an agent proposes in the plan for a goal. ``BoardTask`` explains the fields."""
 
     id: str
     title: Text
@@ -34,33 +34,38 @@ class TaskDraft(Inputs, frozen=True):
     acceptance: Text | UnsetType = UNSET
 
     def __post_init__(self) -> None:
-        check_ids("id", self.id)
-        check_ids("after", *self.after)
+        check_task_ids("id", self.id)
+        check_task_ids("after", *self.after)
         check_distinct("after", self.after)
 
 
 TaskDrafts = Annotated[tuple[TaskDraft, ...], Meta(max_length=limits.PROPOSED_TASKS_MAX)]
 
 
-def convert_drafts(drafts: Sequence[TaskDraft]) -> tuple[ProposedTask, ...]:
-    """Return the drafts as a goal stores them."""
+def convert_to_proposed_tasks(drafts: Sequence[TaskDraft]) -> tuple[ProposedTask, ...]:
+    """Convert the task ``drafts`` in a proposal's inputs to the ``ProposedTask`` values that a goal stores."""
     return tuple(ProposedTask(**asdict(each)) for each in drafts)
 
 
 def require_plan_fits(c: Context, plan: Sequence[TaskDraft] | Sequence[ProposedTask]) -> Verdict:
-    """Pass if the plan's tasks can be added to the board as it is now, and otherwise refuse."""
-    problems = adding.describe_clashes(c.regions.tasks, [(each.id, each.after) for each in plan])
-    problems += adding.describe_overflow(c, len({each.id for each in plan}))
+    """Return a passing verdict if the tasks in ``plan``, the plan for a goal, can be added to the board now.
+
+    Otherwise return a refusal with the reasons.
+    """
+    problems = adding.describe_new_task_problems(c.regions.tasks, [(each.id, each.after) for each in plan])
+    problems += adding.describe_task_limit_overflow(c, len({each.id for each in plan}))
     return refused(*problems) if problems else passed(f"{len(plan)} tasks can be added")
 
 
 def add_planned_tasks(
     board: Tasks, name: str, plan: Sequence[ProposedTask], now_ms: int, *, by_operator: bool
 ) -> Tasks:
-    """Return the board with the tasks of the plan for the goal ``name``, which then lists them in place of a proposal.
+    """Return a copy of ``board`` with the tasks in ``plan`` added for the goal ``name``.
 
-    If a stranger may have written the goal, the same holds for its tasks. Their acceptance commands are run only if the
-    plan was sent ``by_operator``.
+    The goal then lists the added tasks instead of its proposal.
+
+    If the goal is marked as possibly written by a stranger, its tasks are marked too. The tasks' acceptance commands
+    take effect only if ``by_operator`` is true, and are otherwise stored as suggestions.
     """
     goal_task = board.entries[name]
     assert goal_task.goal, "only a goal has a plan"
@@ -69,7 +74,7 @@ def add_planned_tasks(
             title=each.title,
             text=each.text,
             after=each.after,
-            priority=adding.convert_priority(each.priority),
+            priority=adding.convert_to_stored_priority(each.priority),
             labels=each.labels or UNSET,
             files=each.files or UNSET,
             outside=goal_task.outside,

@@ -1,6 +1,7 @@
 """Records the warnings of mergers.
 
-No other rule reads them. They are in the log so that every view has them, on any machine and after a merger has ended.
+No guard or effect outside this module reads the warnings. They are in the log so that every view has them, on any
+machine and after a merger has ended.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from msgspec.structs import replace
 from swoosh import limits
 from swoosh.catalog import Context, effect, inputs
 from swoosh.inputs import Inputs, OptionalText, Text, Word
-from swoosh.regions.board.fields import check_commits, check_ids
+from swoosh.regions.board.fields import check_commit_hashes, check_task_ids
 from swoosh.state import MergeQueue, MergeWarning
 
 
@@ -30,7 +31,7 @@ class WarningKey(Inputs, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.task:
-            check_ids("task", self.task)
+            check_task_ids("task", self.task)
 
 
 @inputs
@@ -45,14 +46,16 @@ class WarningReport(WarningKey, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.commit:
-            check_commits("commit", self.commit)
+            check_commit_hashes("commit", self.commit)
 
 
 @effect
 def record_warning(c: Context) -> Mapping[str, Any]:
-    """Record the warning in place of one with the same code and task, whose time it keeps if the commit is the same.
+    """Record a merger's warning, replacing any warning with the same code and task.
 
-    If there are too many warnings, the oldest about a task is forgotten, or else the oldest of all.
+    The earlier warning's time is kept if both name the same commit.
+
+    If there are too many warnings, the oldest warning about a task is removed, or else the oldest warning of all.
     """
     board, sent = c.regions.tasks, c.inputs
     queue = board.queue or MergeQueue()

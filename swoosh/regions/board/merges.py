@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Word
-from swoosh.regions.board.fields import check_commits
+from swoosh.regions.board.fields import check_commit_hashes
 from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
 from swoosh.state import BoardTask, Check, PullState
 
@@ -30,8 +30,10 @@ def task_accepted(c: Context) -> Verdict:
 
 @inputs
 class DelayWithCause(Inputs, frozen=True):
-    """Says why an accepted commit is not merged yet, and gives the reason code. Both are left out once nothing is in
-    the way any more."""
+    """Says why a task's accepted commit is not merged yet, as a text (``reason``) and as a code (``cause``).
+
+    Leave both out once nothing delays the merge any more.
+    """
 
     task: str
     commit: str
@@ -41,16 +43,17 @@ class DelayWithCause(Inputs, frozen=True):
 
 @effect
 def delay_merge_v2(c: Context) -> Mapping[str, Any]:
-    """Record why the work has to wait."""
+    """Record why the merge of the task's accepted commit is delayed."""
     delayed = replace(get_named_task(c), delay=c.inputs.reason, delay_cause=c.inputs.cause or UNSET)
     return {"tasks": replace_named_task(c, delayed)}
 
 
 @inputs
 class CheckedMerge(Inputs, frozen=True):
-    """Names the accepted commit, the commit of the target branch that contains it, and the check that it has passed.
+    """Names the task's accepted commit, the commit of the target branch that contains it, and the number of the check
+    that it has passed.
 
-    ``pull_request`` is the number of the task's pull request, if the forge has merged that.
+    ``pull_request`` is the number of the task's pull request, if the forge has merged that pull request.
     """
 
     task: str
@@ -60,8 +63,8 @@ class CheckedMerge(Inputs, frozen=True):
     pull_request: Count = 0
 
     def __post_init__(self) -> None:
-        check_commits("commit", self.commit)
-        check_commits("merged", self.merged)
+        check_commit_hashes("commit", self.commit)
+        check_commit_hashes("merged", self.merged)
 
 
 @guard
@@ -77,9 +80,11 @@ def check_passed(c: Context) -> Verdict:
 
 @effect
 def record_merge_v2(c: Context) -> Mapping[str, Any]:
-    """Record the commit of the target branch that contains the work, and keep only the check that is named.
+    """Mark the task as merged, and record the commit of the target branch that contains its work.
 
-    If the step names the task's open pull request, that is merged too.
+    Of the task's checks, keep only the check that the step names.
+
+    If the step names the task's open pull request, mark that pull request as merged too.
     """
     task, sent = get_named_task(c), c.inputs
     merged = replace(
@@ -95,5 +100,8 @@ def record_merge_v2(c: Context) -> Mapping[str, Any]:
 
 
 def _find_passed_check(task: BoardTask, number: int) -> tuple[Check, ...]:
-    """Return the check with this number if the task has passed it, and otherwise none."""
+    """Return a tuple with the task's check that has this ``number``, if the check has passed.
+
+    Otherwise return an empty tuple.
+    """
     return tuple(each for each in task.checks or () if each.number == number and each.passed)

@@ -1,4 +1,4 @@
-"""Carries messages from people to the agent that works on a task, and to every later one."""
+"""Carries messages from people to the agent that works on a task, and to every agent that works on the task later."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from swoosh.state import BoardTask, TaskMessage
 
 @inputs
 class NewMessage(Inputs, frozen=True):
-    """Holds what a person tells the agent that works on a task, and every later one."""
+    """Holds a person's message for the agent that works on a task, and for every agent that works on the task later."""
 
     task: str
     text: Text
@@ -38,12 +38,15 @@ def task_takes_messages(c: Context) -> Verdict:
 
 @effect
 def add_message(c: Context) -> Mapping[str, Any]:
-    """Keep the message for the present attempt and the next ones."""
+    """Store the message in the task, for its running attempt and all later attempts."""
     return {"tasks": replace_named_task(c, append_message(get_named_task(c), c.inputs.text, c.principal, c.now_ms))}
 
 
 def append_message(task: BoardTask, text: str, by: str, now_ms: int) -> BoardTask:
-    """Return the task with one more message. It keeps only the latest ones."""
+    """Return a copy of ``task`` with a new message from ``by`` appended.
+
+    The oldest messages are dropped if there are too many.
+    """
     message = TaskMessage(task.messages_sent + 1, text, by, now_ms)
     return replace(task, messages=(*(task.messages or ()), message)[-limits.MESSAGES_KEPT :])
 
@@ -58,5 +61,8 @@ def messages_read(c: Context) -> Verdict:
 
 
 def mark_messages_read(task: BoardTask, reported: int) -> BoardTask:
-    """Return the task after its agent has reported how many messages it has received. The number never falls."""
+    """Return a copy of ``task`` in which the first ``reported`` messages count as read.
+
+    The number of read messages never decreases.
+    """
     return replace(task, messages_read=max(task.messages_read or 0, min(reported, task.messages_sent)) or UNSET)

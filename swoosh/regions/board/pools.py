@@ -1,4 +1,4 @@
-"""Records which pools of agents are there to take tasks."""
+"""Records which pools of agents are currently available to take tasks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from swoosh.state import AgentPool, AttemptRole
 
 @inputs
 class Presence(Inputs, frozen=True):
-    """Describes the signer's pool of agents. It is there for ``lease_ms``, and has left if that is 0."""
+    """Announces the signer's pool of agents.
+
+    The pool counts as present for ``lease_ms``. A lease of 0 says that the pool has left.
+    """
 
     kind: Word
     role: str
@@ -32,9 +35,9 @@ class Presence(Inputs, frozen=True):
 
 @effect
 def record_presence(c: Context) -> Mapping[str, Any]:
-    """Record the signer's pool, and forget those that have left or have not reported in time.
+    """Record the signer's pool of agents, and remove the pools that have left or whose lease has expired.
 
-    If there are too many, the other pools that expire first are forgotten too.
+    If there are still too many pools, also remove the other pools that expire first.
     """
     board, sent = c.regions.tasks, c.inputs
     own = AgentPool(sent.kind, sent.role, c.now_ms + sent.lease_ms, sent.size, sent.labels, sent.available)

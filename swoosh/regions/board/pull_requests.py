@@ -17,10 +17,10 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.guards import signed_by_operator
 from swoosh.inputs import Inputs, Text, Word, check_member
 from swoosh.regions.board import attempts, forge_events, stopping, usage, verdicts
-from swoosh.regions.board.fields import Source, check_commits, check_ids
+from swoosh.regions.board.fields import Source, check_commit_hashes, check_task_ids
 from swoosh.regions.board.tasks import (
     append_reason,
-    count_failure,
+    count_failed_attempt,
     get_named_task,
     list_authors,
     move_to_state,
@@ -49,7 +49,9 @@ PullNumber = Annotated[int, Meta(ge=1, le=limits.COUNT_MAX)]
 
 @inputs
 class DeliveryRuleWithStacks(Inputs, frozen=True):
-    """Names the kind of ``forge`` that gets pull requests. Without one, SWOOSH merges by itself.
+    """Names the kind of ``forge`` at which accepted work is delivered as pull requests.
+
+    If ``forge`` is empty, SWOOSH merges the work itself.
 
     ``Delivery`` explains the other fields.
     """
@@ -66,7 +68,7 @@ class DeliveryRuleWithStacks(Inputs, frozen=True):
 
     @property
     def delivery(self) -> Delivery | UnsetType:
-        """Returns the rule as the state stores it."""
+        """Convert these inputs to the ``Delivery`` that the board's rules store, or to UNSET if no forge is named."""
         return Delivery(self.forge, self.reopens, self.stacks or UNSET) if self.forge else UNSET
 
 
@@ -81,19 +83,25 @@ def delivery_settable(c: Context) -> Verdict:
 
 @effect
 def set_delivery_v2(c: Context) -> Mapping[str, Any]:
-    """Record how accepted work is delivered. Whether tasks may begin on open pull requests changes at once."""
+    """Record how accepted work is delivered.
+
+    Also mark at once, for each existing pull request, whether dependent tasks may begin on top of it.
+    """
     board = c.regions.tasks
     rules = replace(board.rules, delivery=c.inputs.delivery)
     changed = [
         (name, replace(task, pull_request=pull))
         for name, task in board.iter_unfinished_tasks()
-        if task.pull_request and (pull := _mark_if_stackable(task.pull_request, rules)) != task.pull_request
+        if task.pull_request and (pull := _update_stackable_flag(task.pull_request, rules)) != task.pull_request
     ]
     return {"tasks": replace_tasks(replace(board, rules=rules), changed)}
 
 
-def _mark_if_stackable(pull: PullRequest, rules: TaskRules) -> PullRequest:
-    """Return the pull request with a mark that says whether other tasks may begin on top of it."""
+def _update_stackable_flag(pull: PullRequest, rules: TaskRules) -> PullRequest:
+    """Return a copy of ``pull`` whose field ``stackable`` says whether dependent tasks may begin on top of it.
+
+    They may if the pull request is open and ``rules`` allow stacked pull requests.
+    """
     is_stackable = rules.delivery and rules.delivery.stacks and pull.state == PullState.OPEN
     return replace(pull, stackable=True if is_stackable else UNSET)
 
@@ -101,36 +109,40 @@ def _mark_if_stackable(pull: PullRequest, rules: TaskRules) -> PullRequest:
 # --- opening and updating a pull request ------------------------------------------------------------------------------
 
 
-class NewDependency(Inputs, frozen=True):
-    """Names an unmerged task on which a pull request builds, and the submission of it that is included, if any."""
+class NewPullDependency(Inputs, frozen=True):
+    """Names an unmerged task on which a pull request builds.
+
+    ``commit`` is that task's submission, if the pull request includes it.
+    """
 
     task: str
     commit: str | None = None
 
     def __post_init__(self) -> None:
-        check_ids("task", self.task)
+        check_task_ids("task", self.task)
         if self.commit is not None:
-            check_commits("commit", self.commit)
+            check_commit_hashes("commit", self.commit)
 
 
-class NewContent(Inputs, frozen=True):
+class NewPullContent(Inputs, frozen=True):
     """Names the commits of a pull request. The task's own change is the difference between ``base`` and ``head``."""
 
     base: str
     head: str
-    dependencies: Annotated[tuple[NewDependency, ...], Meta(max_length=limits.DEPENDENCIES_MAX)] = ()
+    dependencies: Annotated[tuple[NewPullDependency, ...], Meta(max_length=limits.DEPENDENCIES_MAX)] = ()
 
     def __post_init__(self) -> None:
-        check_commits("base", self.base)
-        check_commits("head", self.head)
+        check_commit_hashes("base", self.base)
+        check_commit_hashes("head", self.head)
 
 
 @inputs
 class PullRequestWithContent(Inputs, frozen=True):
-    """Names the task's pull request and the submission that it has, and says whether it was closed without a merge.
+    """Names the task's pull request and the submitted ``commit`` that it contains, and says whether the pull request
+    was closed without a merge.
 
-    ``content`` names the commits that were made for the submission. ``altered`` says that the forge has merged another
-    change than theirs.
+    ``content`` names the commits that were made for the pull request from the submission. ``altered`` says that the
+    change which the forge has merged differs from those commits.
     """
 
     task: str
@@ -138,11 +150,11 @@ class PullRequestWithContent(Inputs, frozen=True):
     url: Source
     commit: str
     closed: bool = False
-    content: NewContent | None = None
+    content: NewPullContent | None = None
     altered: bool = False
 
     def __post_init__(self) -> None:
-        check_commits("commit", self.commit)
+        check_commit_hashes("commit", self.commit)
         if not self.url.startswith(("https://", "http://")):
             raise ValueError(f"url: expected the https or http address of the pull request, got {self.url[:80]!r}")
 
@@ -166,7 +178,11 @@ def pull_request_current(c: Context) -> Verdict:
 
 @effect
 def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
-    """Record the pull request, in place of an earlier one. It keeps its content while its submission is the same."""
+    """Record the task's pull request, replacing any earlier record.
+
+    The recorded commits of the pull request are kept if its number and submission are unchanged and the step names no
+    others.
+    """
     task, sent = get_named_task(c), c.inputs
     earlier = task.pull_request
     content = earlier.content if earlier and (earlier.number, earlier.commit) == (sent.number, sent.commit) else UNSET
@@ -175,7 +191,9 @@ def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
         content = PullContent(sent.content.base, sent.content.head, dependencies)
     state = PullState.CLOSED if sent.closed else PullState.OPEN
     pull = PullRequest(sent.number, sent.url, sent.commit, state.value, content, altered=sent.altered or UNSET)
-    return {"tasks": replace_named_task(c, replace(task, pull_request=_mark_if_stackable(pull, c.regions.tasks.rules)))}
+    return {
+        "tasks": replace_named_task(c, replace(task, pull_request=_update_stackable_flag(pull, c.regions.tasks.rules)))
+    }
 
 
 # --- reviews at the forge ---------------------------------------------------------------------------------------------
@@ -183,20 +201,20 @@ def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
 
 @inputs
 class ChangeRequest(Inputs, frozen=True):
-    """Says what ``by``, a person or a check at the forge, holds against the accepted commit.
+    """Says which changes ``by``, a person or a check at the forge, requests for the task's accepted commit.
 
-    ``events`` has the id and time of each review, comment and check that this is made of.
+    ``events`` has the id and time of each review, comment and check that the request is based on.
     """
 
     task: str
     commit: str
     by: Word
     reason: Text
-    comments: verdicts.Comments = ()
-    events: forge_events.Events = field(default_factory=dict)
+    comments: verdicts.NewLineComments = ()
+    events: forge_events.ForgeEventTimes = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        check_commits("commit", self.commit)
+        check_commit_hashes("commit", self.commit)
 
 
 @effect
@@ -204,8 +222,8 @@ def request_changes(c: Context) -> Mapping[str, Any]:
     """Record a rejection with its comments, count the attempt as failed, and open the task again."""
     task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
     rejected = replace(
-        count_failure(reopen(task, sent.reason, c.now_ms), rules),
-        attempts=attempts.mark_last_attempt(task, "failed", sent.reason),
+        count_failed_attempt(reopen(task, sent.reason, c.now_ms), rules),
+        attempts=attempts.set_submitted_attempt_outcome(task, "failed", sent.reason),
         authors=list_authors(task),
         past_verdicts=verdicts.append_past_verdict(task, verdicts.make_past_verdict(c, verdicts.REJECT, sent.by)),
         handled=forge_events.add_handled_events(task, sent.events),
@@ -223,7 +241,7 @@ class PullRequestClosure(Inputs, frozen=True):
     task: str
     number: PullNumber
     reason: Text
-    events: forge_events.Events = field(default_factory=dict)
+    events: forge_events.ForgeEventTimes = field(default_factory=dict)
 
 
 @inputs
@@ -235,7 +253,7 @@ class PullRequestMerge(Inputs, frozen=True):
     merged: str
 
     def __post_init__(self) -> None:
-        check_commits("merged", self.merged)
+        check_commit_hashes("merged", self.merged)
 
 
 @guard
@@ -252,7 +270,7 @@ def pull_request_open(c: Context) -> Verdict:
 @effect
 def decline_task(c: Context) -> Mapping[str, Any]:
     """Record the pull request as closed, and let the task wait for a person."""
-    return {"tasks": _decline(c, PullState.CLOSED)}
+    return {"tasks": _mark_task_declined(c, PullState.CLOSED)}
 
 
 @effect
@@ -261,18 +279,26 @@ def record_missed_merge(c: Context) -> Mapping[str, Any]:
     unless it is finished."""
     task = get_named_task(c)
     if task.is_finished:
-        return {"tasks": replace_named_task(c, replace(task, pull_request=_end_pull_request(task, PullState.MERGED)))}
-    return {"tasks": _decline(c, PullState.MERGED)}
+        return {
+            "tasks": replace_named_task(
+                c, replace(task, pull_request=_build_ended_pull_request(task, PullState.MERGED))
+            )
+        }
+    return {"tasks": _mark_task_declined(c, PullState.MERGED)}
 
 
-def _decline(c: Context, pull_state: PullState) -> Tasks:
-    """Return the board on which the named task is stuck. A running attempt ends, and later ones get the reason."""
+def _mark_task_declined(c: Context, pull_state: PullState) -> Tasks:
+    """Return the board in which the task that the step names is stuck, and its pull request has the state
+    ``pull_state``.
+
+    Any running attempt is ended, and the step's reason is stored for later attempts.
+    """
     task, sent = get_named_task(c), c.inputs
     declined = replace(
-        stopping.stop(task, WaitCause.DECLINED, sent.reason, c.now_ms),
+        stopping.mark_task_stuck(task, WaitCause.DECLINED, sent.reason, c.now_ms),
         authors=list_authors(task),
         reasons=append_reason(task, sent.reason),
-        pull_request=_end_pull_request(task, pull_state),
+        pull_request=_build_ended_pull_request(task, pull_state),
         handled=forge_events.add_handled_events(task, sent.events),
     )
     return attempts.interrupt_attempt(c, declined, "its pull request was closed")
@@ -280,9 +306,12 @@ def _decline(c: Context, pull_state: PullState) -> Tasks:
 
 @effect
 def record_forge_merge(c: Context) -> Mapping[str, Any]:
-    """Record the task as merged, with the submission that its pull request had. End its attempt, if there is one."""
+    """Mark the task as merged, with the submission that its pull request contained.
+
+    End the task's running attempt, if there is one.
+    """
     task, sent = get_named_task(c), c.inputs
-    pull = _end_pull_request(task, PullState.MERGED)
+    pull = _build_ended_pull_request(task, PullState.MERGED)
     merged = replace(
         move_to_state(task, "MERGED", c.now_ms),
         merged=sent.merged,
@@ -300,6 +329,6 @@ def record_forge_merge(c: Context) -> Mapping[str, Any]:
     return {"tasks": attempts.interrupt_attempt(c, merged, f"pull request {sent.number} was merged")}
 
 
-def _end_pull_request(task: BoardTask, state: PullState) -> PullRequest:
+def _build_ended_pull_request(task: BoardTask, state: PullState) -> PullRequest:
     assert task.pull_request, "pull_request_open has seen it"
     return replace(task.pull_request, state=state.value)

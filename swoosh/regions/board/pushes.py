@@ -1,7 +1,7 @@
 """Tracks submissions that are not on the shared remote yet.
 
-A worker submits finished work even if it cannot push it, so that no agent has to do it again. The commit stays on its
-machine, which pushes it as soon as it may, and then says so.
+A worker submits finished work even if it cannot push the commit, so that no agent has to do the work again. The commit
+stays on the worker's machine, which pushes it as soon as it is able and allowed to, and then reports the push.
 """
 
 from __future__ import annotations
@@ -15,13 +15,16 @@ from msgspec.structs import replace
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, Text, check_member
 from swoosh.regions.board import removal, retries
-from swoosh.regions.board.fields import Branch, check_commits
+from swoosh.regions.board.fields import Branch, check_commit_hashes
 from swoosh.regions.board.tasks import get_named_task, refuse_unknown_task, replace_named_task
 from swoosh.state import PushCause
 
 
 class NewUnpushed(Inputs, frozen=True):
-    """Says which machine has a submission, and why it has not pushed it. ``Unpushed`` explains the fields."""
+    """Names the machine that has a submitted commit, and says why the commit has not been pushed to the shared remote.
+
+    ``Unpushed`` explains the fields.
+    """
 
     machine: Text
     cause: str
@@ -33,13 +36,13 @@ class NewUnpushed(Inputs, frozen=True):
 
 @inputs
 class UnpushedCommit(Inputs, frozen=True):
-    """Names the submission that waits for its push."""
+    """Names a task's submitted commit that has not been pushed to the shared remote yet."""
 
     task: str
     commit: str
 
     def __post_init__(self) -> None:
-        check_commits("commit", self.commit)
+        check_commit_hashes("commit", self.commit)
 
 
 @inputs
@@ -74,14 +77,17 @@ def push_awaited(c: Context) -> Verdict:
 def push_permitted(c: Context) -> Verdict:
     """Reads the task; refuses while its submission is withheld, and no operator has allowed or approved it."""
     task = c.regions.tasks.entries.get(c.inputs.task)
-    if task is not None and task.is_withheld:
+    if task is not None and task.is_push_withheld:
         return refused(f"the work on task {c.inputs.task} is withheld; an operator must allow its push first")
     return passed("the submission is not withheld")
 
 
 @effect
 def allow_push(c: Context) -> Mapping[str, Any]:
-    """Record that the submission may be pushed. It still needs its approval."""
+    """Record that the withheld submission may be pushed to the shared remote.
+
+    The submission still needs to be approved.
+    """
     task = get_named_task(c)
     assert task.unpushed, "push_awaited has seen it"
     allowed = replace(task.unpushed, allowed=True, since_ms=c.now_ms)
@@ -90,7 +96,10 @@ def allow_push(c: Context) -> Mapping[str, Any]:
 
 @effect
 def record_push(c: Context) -> Mapping[str, Any]:
-    """Record the branch. The submission can be reviewed and merged from now on."""
+    """Record the branch of the shared remote to which the submission was pushed.
+
+    The submission can be reviewed and merged from now on.
+    """
     return {"tasks": replace_named_task(c, replace(get_named_task(c), unpushed=UNSET, branch=c.inputs.branch))}
 
 

@@ -39,39 +39,47 @@ def question_asked(c: Context) -> Verdict:
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return refuse_unknown_task(name)
-    if not waits_for_answer(task):
+    if not is_waiting_for_answer(task):
         return refused(f"task {name} is {task.state} and waits for no answer; `swoosh task show {name}` says more")
     return passed(f"task {name} waits for an answer")
 
 
-def waits_for_answer(task: BoardTask) -> bool:
+def is_waiting_for_answer(task: BoardTask) -> bool:
     """Say whether the task is stuck because its last attempt has ended with a question."""
     return task.state == "STUCK" and task.wait is not UNSET and task.wait.outcome == "question"
 
 
 @effect
 def answer_question(c: Context) -> Mapping[str, Any]:
-    """Keep the question and the answer for the next attempts, and open the task. Its failures stay as they are."""
+    """Store the question and its answer for the task's later attempts, and reopen the task.
+
+    The task's count of failed attempts does not change.
+    """
     task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
     board = replace_named_task(c, usage.enforce_budget(apply_answer(task, sent.answer, c.now_ms), rules, c.now_ms))
     if sent.for_all:
-        answers = (*(rules.answers or ()), make_shared_answer(_get_question(task), sent.answer))
+        answers = (*(rules.answers or ()), make_shared_answer(_get_pending_question(task), sent.answer))
         board = replace(board, rules=replace(rules, answers=answers[-limits.ANSWERS_KEPT :]))
     return {"tasks": board}
 
 
 def apply_answer(task: BoardTask, answer: str, now_ms: int) -> BoardTask:
-    """Return the task open again, with the answer to the question that it has waited for."""
-    answers = (*(task.answers or ()), AnsweredQuestion(_get_question(task), answer))
+    """Return a copy of ``task`` that is open again, and that stores ``answer`` together with the question that the
+    task was waiting on.
+    """
+    answers = (*(task.answers or ()), AnsweredQuestion(_get_pending_question(task), answer))
     return replace(move_to_state(task, "OPEN", now_ms), wait=UNSET, answers=answers[-limits.ANSWERS_KEPT :])
 
 
 def make_shared_answer(question: str, answer: str) -> AnsweredQuestion:
-    """Return an answer as the board's rules store it. They keep only the start of a long question."""
+    """Build an answered question for the board's rules, from which the agents of all tasks get it.
+
+    A long ``question`` is truncated.
+    """
     return AnsweredQuestion(question[: attempts.REASON_CHARS_KEPT], answer)
 
 
-def _get_question(task: BoardTask) -> str:
+def _get_pending_question(task: BoardTask) -> str:
     assert task.wait, "a guard has seen that the task waits for an answer"
     return task.wait.reason
 
@@ -80,7 +88,10 @@ def _get_question(task: BoardTask) -> str:
 
 
 class OfferedChoice(Inputs, frozen=True):
-    """Describes an answer that an agent offers. ``allows`` says that it grants a permission."""
+    """Describes one of the answers that an agent offers a person to choose from.
+
+    ``allows`` is true if choosing it grants the agent a permission.
+    """
 
     id: Word
     label: Word
@@ -89,7 +100,10 @@ class OfferedChoice(Inputs, frozen=True):
 
 @inputs
 class NewRequest(Inputs, frozen=True):
-    """Holds what a running agent asks a person. It replaces an earlier request."""
+    """Holds a question or a request for permission that a running agent sends to a person.
+
+    It replaces the agent's earlier request.
+    """
 
     task: str
     kind: str
@@ -104,7 +118,9 @@ class NewRequest(Inputs, frozen=True):
 
 @effect
 def record_request(c: Context) -> Mapping[str, Any]:
-    """Keep the request until the next one comes or the attempt ends."""
+    """Store the agent's request in the task, where it stays until the agent makes another request or the attempt
+    ends.
+    """
     task, sent = get_named_task(c), c.inputs
     choices = tuple(Choice(each.id, each.label, each.allows) for each in sent.choices)
     number = task.request.number + 1 if task.request else 1
@@ -114,7 +130,10 @@ def record_request(c: Context) -> Mapping[str, Any]:
 
 @inputs
 class RequestAnswer(Inputs, frozen=True):
-    """Answers request ``number`` of attempt ``attempt`` with the id of a choice, or with any text if it offers none."""
+    """Answers the request with this ``number`` that an agent has made in the attempt ``attempt``.
+
+    ``answer`` is the id of an offered choice, or any text if the request offers no choices.
+    """
 
     task: str
     attempt: Count

@@ -1,7 +1,7 @@
-"""Removes finished tasks after the retention period. ``swoosh.removed_tasks`` says what stays of one.
+"""Removes finished tasks after the retention period. ``swoosh.removed_tasks`` says which fields of a removed task stay.
 
-A removed task is never opened again, since no agent could know what to do. So a step about one task either needs an
-unfinished one, or has the guard ``task_kept``. An effect that may change other tasks too passes its result through
+A removed task is never opened again, since no agent could know what to do. So a step about one task either requires an
+unfinished task, or has the guard ``task_kept``. An effect that may change other tasks too passes its result through
 ``keep_removed_tasks_empty``.
 """
 
@@ -17,9 +17,9 @@ from swoosh import limits, retention
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.hlc import format_timestamp
 from swoosh.inputs import Inputs, check_distinct
-from swoosh.regions.board.fields import check_ids
+from swoosh.regions.board.fields import check_task_ids
 from swoosh.regions.board.tasks import refuse_unknown_task, replace_tasks
-from swoosh.removed_tasks import build_removed_task, describe_refused_change
+from swoosh.removed_tasks import build_removed_task, describe_removed_task_refusal
 from swoosh.state import BoardTask, Tasks
 
 # --- removing tasks ---------------------------------------------------------------------------------------------------
@@ -33,31 +33,44 @@ class OldTasks(Inputs, frozen=True):
     archived: bool = False
 
     def __post_init__(self) -> None:
-        check_ids("tasks", *self.tasks)
+        check_task_ids("tasks", *self.tasks)
         check_distinct("tasks", self.tasks)
 
 
-def removable(board: Tasks) -> Iterator[tuple[str, BoardTask]]:
-    """Yield the tasks that may be removed once their ``since_ms`` is older than the period. This skips the others."""
+def iter_removable_tasks(board: Tasks) -> Iterator[tuple[str, BoardTask]]:
+    """Yield the ids and tasks that have ended and are no longer needed.
+
+    Each may be removed once its ``since_ms`` is older than the retention period, which this function does not check.
+    """
     answered = _list_tasks_with_rebuild_answers(board)
     return (
-        each for each in board.entries.iter_matching(_has_ended) if not _describe_remaining_need(*each, board, answered)
+        each
+        for each in board.entries.iter_matching(_is_ended_and_not_removed)
+        if not _describe_reason_to_keep_task(*each, board, answered)
     )
 
 
-def _has_ended(task: BoardTask) -> bool:
-    """Say whether a task is finished and not removed yet. A caller's result without a commit awaits no merge."""
+def _is_ended_and_not_removed(task: BoardTask) -> bool:
+    """Return whether ``task`` has ended and has not been removed yet.
+
+    A task that a WHOOSH caller has completed without a commit counts as ended, because it has nothing to merge.
+    """
     return not task.removed and (task.is_finished or (task.is_completed_by_caller and not task.commit))
 
 
 def _list_tasks_with_rebuild_answers(board: Tasks) -> set[str]:
-    """Return the tasks about which a person has decided for the next rebuild of the target."""
+    """Return the ids of the tasks for which a person has chosen what the next rebuild of the target branch does
+    with their work.
+    """
     following = board.queue.following if board.queue else None
     return {each.task for each in following.answers} if following else set()
 
 
-def _describe_remaining_need(name: str, task: BoardTask, board: Tasks, answered: set[str]) -> str | None:
-    """Say why a task that has ended must stay whole for now. Return None if it need not."""
+def _describe_reason_to_keep_task(name: str, task: BoardTask, board: Tasks, answered: set[str]) -> str | None:
+    """Return why an ended task must not be removed yet, or None if it may be removed.
+
+    ``answered`` has the tasks for which a person has made a choice about the next rebuild of the target branch.
+    """
     if task.open_pull_request:
         return "its pull request is open"
     if name in answered:
@@ -81,9 +94,9 @@ def tasks_expired(c: Context) -> Verdict:
         task = board.entries.get(name)
         if task is None:
             return refuse_unknown_task(name)
-        if not _has_ended(task):
+        if not _is_ended_and_not_removed(task):
             return refused(f"task {name} is {'already removed' if task.removed else f'{task.state}, and not finished'}")
-        if why := _describe_remaining_need(name, task, board, answered):
+        if why := _describe_reason_to_keep_task(name, task, board, answered):
             return refused(f"task {name} stays, because {why}")
         if task.since_ms + policy.period_ms > c.now_ms:
             return refused(f"task {name} stays until {format_timestamp(task.since_ms + policy.period_ms)}")
@@ -92,7 +105,7 @@ def tasks_expired(c: Context) -> Verdict:
 
 @effect
 def remove_tasks(c: Context) -> Mapping[str, Any]:
-    """Keep only the ids, outcomes and commits of the tasks."""
+    """Remove the details of the named tasks, keeping only their ids, outcomes and commits."""
     board = c.regions.tasks
     return {"tasks": replace_tasks(board, ((name, build_removed_task(board.entries[name])) for name in c.inputs.tasks))}
 
@@ -106,13 +119,14 @@ def task_kept(c: Context) -> Verdict:
     sent = c.inputs
     for name in [sent.task] if hasattr(sent, "task") else [each.id for each in sent.tasks]:
         if (task := c.regions.tasks.entries.get(name)) and task.removed:
-            return refused(describe_refused_change(name, task))
+            return refused(describe_removed_task_refusal(name, task))
     return passed("no removed task is named")
 
 
 def keep_removed_tasks_empty(c: Context, board: Tasks) -> Tasks:
-    """Return the board that an effect has made, without any text that it gave to removed tasks. A removed task that
-    the effect has opened is dropped instead."""
+    """Return ``board``, the result of an effect, without any text that the effect has added to tasks which were
+    removed after the retention period. A removed task that the effect has reopened is dropped instead.
+    """
     emptied = [
         (name, build_removed_task(task if task.is_finished else replace(task, state="DROPPED")))
         for name, task in board.entries.changes_since(c.regions.tasks.entries)

@@ -19,11 +19,11 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.guards import signed_by_operator
 from swoosh.inputs import Inputs, Text, check_member
 from swoosh.regions.board import attempts, removal, usage
-from swoosh.regions.board.fields import check_commits, check_ids
+from swoosh.regions.board.fields import check_commit_hashes, check_task_ids
 from swoosh.regions.board.tasks import (
-    count_failure,
+    append_keeping_latest,
+    count_failed_attempt,
     get_named_task,
-    keep_latest,
     list_authors,
     refuse_unknown_task,
     reopen,
@@ -33,16 +33,22 @@ from swoosh.regions.board.tasks import (
 from swoosh.state import BoardTask, ConflictCause, ConflictSource, Tasks, Wait, WaitCause
 
 FREE_RETRIES_MAX = 30
-"""If twenty agents change the same line, the last task conflicts 19 times. It may also be blocked ten times."""
+"""Limits how often a task may be retried without counting a failed attempt.
+
+The value allows for twenty agents that change the same line, so that the last task conflicts 19 times, and for that
+task being blocked ten times as well.
+"""
 
 
 @inputs
 class SetbackWithCause(Inputs, frozen=True):
-    """Says why a task is opened again. With ``commit``, that happens only while the commit is accepted and not merged.
+    """Says why a task is reopened.
 
-    ``failed`` counts it among the failures. ``conflict`` says that the commit no longer merges, ``files`` where,
-    ``cause`` why, and ``against`` because of which other commit. ``fails_with`` is a merged task together with which it
-    fails, although it passes alone.
+    If ``commit`` is given, the task is reopened only while that commit is accepted and not merged.
+
+    ``failed`` counts a failed attempt. ``conflict`` says that the commit no longer merges cleanly. For a conflict,
+    ``files`` lists the conflicting files, ``cause`` gives a reason code, and ``against`` names the other commit.
+    ``fails_with`` names a merged task in combination with which the commit fails the check, although it passes alone.
     """
 
     task: str
@@ -57,7 +63,7 @@ class SetbackWithCause(Inputs, frozen=True):
 
     def __post_init__(self) -> None:
         if self.commit:
-            check_commits("commit", self.commit)
+            check_commit_hashes("commit", self.commit)
         if self.conflict and (self.failed or not self.commit):
             raise ValueError("conflict: name the commit that conflicts, and leave out failed")
         if self.files and not self.conflict:
@@ -65,12 +71,12 @@ class SetbackWithCause(Inputs, frozen=True):
         if self.fails_with:
             if not self.failed:
                 raise ValueError("fails_with: name it only together with failed")
-            check_ids("fails_with", self.fails_with)
+            check_task_ids("fails_with", self.fails_with)
         if self.cause or self.against:
             if not self.conflict:
                 raise ValueError("cause: name it only together with conflict")
             check_member("cause", self.cause, ConflictCause)
-            check_commits("against", self.against)
+            check_commit_hashes("against", self.against)
 
 
 @guard
@@ -89,10 +95,10 @@ def task_reopenable(c: Context) -> Verdict:
 
 @effect
 def reopen_task_v3(c: Context) -> Mapping[str, Any]:
-    """Open the task again, after a conflict, after a failure, or simply for another attempt.
+    """Reopen the task after a conflict, after a failure, or simply for another attempt.
 
-    Tasks that fail together name each other. The other task is not among what the caller must have seen, because a
-    name is added to it whatever its state is.
+    If the task fails in combination with another task, each of the two records the other's id. The caller need not have
+    read the other task, because the id is added whatever that task's state is.
     """
     sent = c.inputs
     if sent.conflict:
@@ -106,27 +112,31 @@ def reopen_task_v3(c: Context) -> Mapping[str, Any]:
 
 
 def _reopen_after_conflict(c: Context) -> BoardTask:
-    """Return the named task after its submission has conflicted. A repeated conflict counts as a failure."""
+    """Return the task that the step names, reopened because its submission has a merge conflict.
+
+    If an earlier attempt had the same conflict, count a failed attempt.
+    """
     task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
     source = ConflictSource(sent.cause, sent.against) if sent.cause else UNSET
     is_repeated = bool(source) and any(each.conflict == source for each in task.attempts or ())
     records = tuple(
         replace(each, conflict=source) if (each.role, each.number) == ("work", task.claims) else each
-        for each in attempts.mark_last_attempt(task, "failed" if is_repeated else "conflict", sent.reason) or ()
+        for each in attempts.set_submitted_attempt_outcome(task, "failed" if is_repeated else "conflict", sent.reason)
+        or ()
     )
     opened = reopen_for_next_attempt(task, sent.reason, c.now_ms)
     opened = replace(opened, attempts=records or UNSET, conflicts=sent.files or UNSET)
     if is_repeated:
-        return usage.enforce_budget(count_failure(opened, rules), rules, c.now_ms)
+        return usage.enforce_budget(count_failed_attempt(opened, rules), rules, c.now_ms)
     waiting = replace(opened, wait=Wait("conflict", sent.reason))
     return count_free_retry(usage.enforce_budget(waiting, rules, c.now_ms), sent.reason)
 
 
 def _reopen_for_retry(c: Context) -> BoardTask:
-    """Return the named task open again, without a further failure.
+    """Return the task that the step names, reopened without counting a failed attempt.
 
-    If an operator signs, its counts of failures and of free retries start over. A stuck or finished task then also gets
-    a new budget if it has spent its own.
+    If an operator signs, the task's counts of failures and of free retries are reset. A stuck or finished task that has
+    spent its budget then also gets a new budget.
     """
     task, rules = get_named_task(c), c.regions.tasks.rules
     opened = replace(reopen_for_next_attempt(task, c.inputs.reason, c.now_ms), wait=UNSET)
@@ -138,37 +148,48 @@ def _reopen_for_retry(c: Context) -> BoardTask:
 
 
 def reopen_after_failure(c: Context) -> BoardTask:
-    """Return the named task open again or stuck, after its submission has failed for the step's reason."""
+    """Return the task that the step names, with a failed attempt counted for its submission.
+
+    The task is open again, or stuck if it has reached its retry limit or spent its budget.
+    """
     task, reason, rules = get_named_task(c), c.inputs.reason, c.regions.tasks.rules
     failed = replace(
-        count_failure(reopen_for_next_attempt(task, reason, c.now_ms), rules),
-        attempts=attempts.mark_last_attempt(task, "failed", reason),
+        count_failed_attempt(reopen_for_next_attempt(task, reason, c.now_ms), rules),
+        attempts=attempts.set_submitted_attempt_outcome(task, "failed", reason),
         wait=UNSET,
     )
     return usage.enforce_budget(failed, rules, c.now_ms)
 
 
 def _link_failing_tasks(board: Tasks, one: str, other: str) -> Tasks:
-    """Return the board in which each of the two tasks names the other as one that it fails with."""
+    """Return a copy of ``board`` in which the tasks ``one`` and ``other`` list each other in ``fails_with``,
+    because the check fails when both are merged.
+    """
     for name, partner in (one, other), (other, one):
         task = board.entries[name]
-        partners = keep_latest(task.fails_with or (), [partner], limits.CONFLICTS_KEPT)
+        partners = append_keeping_latest(task.fails_with or (), [partner], limits.CONFLICTS_KEPT)
         board = replace_tasks(board, [(name, replace(task, fails_with=partners))])
     return board
 
 
 def reopen_for_next_attempt(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
-    """Return the task open again, with its owner among its authors. If it has an unmerged submission, the next attempt
-    continues that, and so gets its summary."""
+    """Return a reopened copy of ``task``, with its last owner recorded as an author.
+
+    If the task has an unmerged submission, keep the submission's summary for the next attempt, which continues that
+    work.
+    """
     is_continued = task.state in ("DONE", "ACCEPTED") and task.commit and task.note
     summary = task.note if is_continued else task.earlier_summary
     return replace(reopen(task, reason, now_ms), authors=list_authors(task), earlier_summary=summary)
 
 
 def count_free_retry(task: BoardTask, reason: str) -> BoardTask:
-    """Count a free retry, if the task is open. After the last one, the task waits for a person.
+    """Return a copy of the open ``task`` with one more free retry counted, which is a retry that is no failed attempt.
 
-    The count then starts over, so that every way of opening the task again gives it all its free retries.
+    A task that is not open is returned unchanged.
+
+    At ``FREE_RETRIES_MAX``, the task becomes stuck and waits for a person. The count is then reset, so that the task
+    has all its free retries again however it is reopened.
     """
     if task.state != "OPEN":
         return task

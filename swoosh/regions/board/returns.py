@@ -24,9 +24,9 @@ from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.hlc import format_timestamp
 from swoosh.inputs import Count, Inputs, Text, check_member
 from swoosh.regions.board import attempts, dependencies, retries, usage
-from swoosh.regions.board.fields import AFTER_MAX, Amount, check_ids
+from swoosh.regions.board.fields import NEEDED_TASKS_MAX, Amount, check_task_ids
 from swoosh.regions.board.tasks import (
-    count_failure,
+    count_failed_attempt,
     get_named_task,
     list_authors,
     refuse_unknown_task,
@@ -35,11 +35,23 @@ from swoosh.regions.board.tasks import (
 )
 from swoosh.state import Attempt, AttemptCause, Wait
 
-LOST_LEASES_FREE = 2
-"""A task may lose its agent this often in a row before that is a failure. The task may be what crashes the agent."""
-_OUTCOMES = ("failed", "blocked", "question", "unavailable", "interrupted")
-_SHARED_CAUSES = (AttemptCause.LOGIN, AttemptCause.LIMIT, AttemptCause.OUTAGE, AttemptCause.BUDGET, AttemptCause.PAUSE)
-"""These affect every task alike. If they used up free retries, they would make the whole board stuck."""
+FREE_LOST_LEASES_MAX = 2
+"""Limits how many attempts in a row may lose their lease before a further loss counts as a failed attempt.
+
+The limit exists because the task itself may be what crashes the agents.
+"""
+_RETURN_OUTCOMES = ("failed", "blocked", "question", "unavailable", "interrupted")
+_BOARD_WIDE_CAUSES = (
+    AttemptCause.LOGIN,
+    AttemptCause.LIMIT,
+    AttemptCause.OUTAGE,
+    AttemptCause.BUDGET,
+    AttemptCause.PAUSE,
+)
+"""Lists the causes for ending an attempt that affect every task alike.
+
+They use up no free retries, because otherwise all tasks on the board would become stuck.
+"""
 
 
 @inputs
@@ -55,19 +67,19 @@ class AttemptEnd(Inputs, frozen=True):
     failed: bool = False
     outcome: str = ""
     cause: str = ""
-    needs: Annotated[tuple[str, ...], Meta(max_length=AFTER_MAX)] = ()
+    needs: Annotated[tuple[str, ...], Meta(max_length=NEEDED_TASKS_MAX)] = ()
     until_merges: Count = 0
     until_ms: Amount = 0
     attempt: attempts.AttemptReport | None = None
 
     def __post_init__(self) -> None:
-        if self.outcome and self.outcome not in _OUTCOMES:
-            raise ValueError(f"outcome: expected one of {', '.join(_OUTCOMES)}, got {self.outcome[:40]!r}")
+        if self.outcome and self.outcome not in _RETURN_OUTCOMES:
+            raise ValueError(f"outcome: expected one of {', '.join(_RETURN_OUTCOMES)}, got {self.outcome[:40]!r}")
         if self.failed and self.outcome not in ("", "failed"):
             raise ValueError(f"failed: leave it out if the outcome is {self.outcome}")
         if self.cause:
             check_member("cause", self.cause, AttemptCause)
-        check_ids("needs", *self.needs)
+        check_task_ids("needs", *self.needs)
 
 
 @guard
@@ -97,11 +109,11 @@ def return_task_v3(c: Context) -> Mapping[str, Any]:
     outcome, cause = _decide_outcome_and_cause(c)
     attempt = attempts.make_attempt_record(c, outcome, cause=cause, reason=sent.reason)
     leases_lost = _count_leases_lost_in_a_row(attempts.append_attempt(task, attempt))
-    is_failure = outcome == "failed" or leases_lost > LOST_LEASES_FREE
+    is_failure = outcome == "failed" or leases_lost > FREE_LOST_LEASES_MAX
 
     returned = replace(reopen(task, sent.reason, c.now_ms), authors=_list_remaining_authors(c))
     if is_failure:
-        returned = count_failure(returned, rules)
+        returned = count_failed_attempt(returned, rules)
     if outcome in ("blocked", "question", "unavailable"):
         returned = replace(returned, wait=Wait(outcome, sent.reason, sent.until_merges, sent.until_ms))
     if outcome == "blocked":
@@ -113,13 +125,17 @@ def return_task_v3(c: Context) -> Mapping[str, Any]:
     board = attempts.end_attempt(c, returned, attempt, sent.attempt)
 
     is_reported = sent.outcome and c.principal == task.owner  # a plain return may be repeated at will
-    if not is_failure and (cause == AttemptCause.LEASE or (is_reported and cause not in _SHARED_CAUSES)):
+    if not is_failure and (cause == AttemptCause.LEASE or (is_reported and cause not in _BOARD_WIDE_CAUSES)):
         board = replace_tasks(board, [(sent.task, retries.count_free_retry(board.entries[sent.task], sent.reason))])
     return {"tasks": board}
 
 
 def _decide_outcome_and_cause(c: Context) -> tuple[str, str]:
-    """Return the outcome and the cause of the attempt that ends now. Only its owner and operators are believed."""
+    """Return the outcome and the cause of the attempt that ends now.
+
+    The values in the inputs count only if the claim's owner or an operator signs. For any other signer, the attempt
+    counts as interrupted by a lost lease.
+    """
     sent, is_owner = c.inputs, c.principal == get_named_task(c).owner
     if not is_owner and not signed_by_operator(c):
         return "interrupted", "lease"
@@ -134,10 +150,12 @@ def _count_leases_lost_in_a_row(records: tuple[Attempt, ...]) -> int:
 
 
 def _list_remaining_authors(c: Context) -> dict[str, int] | UnsetType:
-    """Return the task's authors after this attempt. Its owner is not one if it has written nothing, now or earlier.
+    """Return the task's authors after the attempt that ends now.
 
-    An owner that gives the task back without reporting anything has written nothing. That is all that older programs
-    can say, while the agents that SWOOSH starts always report.
+    The claim's owner is removed from the authors if it has changed nothing, in this attempt or in an earlier one.
+
+    An owner that gives the task back without any report is assumed to have changed nothing. Older programs have no
+    other way to say so, while the agents that SWOOSH starts always report.
     """
     task, sent = get_named_task(c), c.inputs
     if sent.attempt is not None:
@@ -152,7 +170,10 @@ def _list_remaining_authors(c: Context) -> dict[str, int] | UnsetType:
 
 
 def _add_needed_dependencies(c: Context) -> tuple[str, ...]:
-    """Return the task's dependencies and those that its attempt needs, without unknown tasks and without cycles."""
+    """Return the task's dependencies, extended by the tasks that the blocked attempt ``needs``.
+
+    A needed task is skipped if it is unknown or would create a dependency cycle.
+    """
     tasks, after = c.regions.tasks.entries, get_named_task(c).after
     for name in c.inputs.needs:
         if name in tasks and name not in after and not dependencies.depends_on(tasks, name, c.inputs.task):

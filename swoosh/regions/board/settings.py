@@ -29,14 +29,19 @@ class BoardRules(Inputs, frozen=True):
 
 @effect
 def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
-    """Replace the five rules that this step knows, and keep the others. Tasks keep the verdicts they have."""
+    """Replace the board's base branch, target branch, check, approvals and tries, and keep its other rules.
+
+    Tasks keep the verdicts that they have.
+    """
     board = c.regions.tasks
     return {"tasks": _replace_rules(board, replace(board.rules, **asdict(c.inputs)))}
 
 
 @inputs
 class BoardBranches(Inputs, frozen=True):
-    """Names the branch on which agents begin, and the one into which accepted work is merged."""
+    """Names the base branch, on which agents begin their work, and the target branch, into which accepted work is
+    merged.
+    """
 
     base: RequiredBranch
     target: Branch = ""
@@ -52,14 +57,14 @@ def base_unset(c: Context) -> Verdict:
 
 @effect
 def set_branches(c: Context) -> Mapping[str, Any]:
-    """Set the base branch, and the target unless the board has one."""
+    """Set the board's base branch. Also set its target branch, unless the board already has a target branch."""
     board = c.regions.tasks
     rules = replace(board.rules, base=c.inputs.base, target=board.rules.target or c.inputs.target)
     return {"tasks": replace(board, rules=rules)}
 
 
 class ProjectAnswer(Inputs, frozen=True):
-    """Gives an answer that applies to every task."""
+    """Gives a question and its answer, which the agents of every task get."""
 
     question: OptionalText
     answer: Text
@@ -67,7 +72,7 @@ class ProjectAnswer(Inputs, frozen=True):
 
 @inputs
 class RuleChanges(Inputs, frozen=True):
-    """Changes the rules that ``TASKS_CONFIGURED`` does not know. A rule that is left out stays as it is.
+    """Changes the board's rules that ``TASKS_CONFIGURED`` does not set. A rule that is left out stays as it is.
 
     Agents may add any number of tasks if ``follow_ups`` is null.
     """
@@ -86,7 +91,7 @@ class RuleChanges(Inputs, frozen=True):
 
 @effect
 def change_task_rules(c: Context) -> Mapping[str, Any]:
-    """Change the rules that are named. An empty one is removed."""
+    """Change the board's rules that the inputs name. A rule with an empty value is removed."""
     board, sent = c.regions.tasks, asdict(c.inputs)
     changes = {name: UNSET if value in (None, "", ()) else value for name, value in sent.items() if value is not UNSET}
     if c.inputs.answers:
@@ -97,7 +102,11 @@ def change_task_rules(c: Context) -> Mapping[str, Any]:
 
 
 def _replace_rules(board: Tasks, rules: TaskRules) -> Tasks:
-    """Return the board with other rules. If its commands change, forget the running check and the target's failure."""
+    """Return a copy of ``board`` with the new ``rules``.
+
+    If the check command or the setup command changes, also clear the merge queue's running check and the recorded
+    failure of the target branch.
+    """
     if board.queue and rules.check_hash != board.rules.check_hash:
         board = replace(board, queue=replace(board.queue, running=None, target_failure=""))
     return replace(board, rules=rules)

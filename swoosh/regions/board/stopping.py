@@ -23,7 +23,10 @@ from swoosh.state import AgentPause, BoardTask, Wait, WaitCause
 
 @inputs
 class PauseRequest(Inputs, frozen=True):
-    """With ``now``, running attempts are stopped too. Otherwise they finish."""
+    """Asks for a pause of all agents.
+
+    If ``now`` is true, running attempts are stopped too. Otherwise they are allowed to finish.
+    """
 
     now: bool = False
 
@@ -38,14 +41,14 @@ def agents_unpaused(c: Context) -> Verdict:
 
 @effect
 def pause_agents(c: Context) -> Mapping[str, Any]:
-    """Record the pause."""
+    """Record that the agents are paused."""
     board = c.regions.tasks
     return {"tasks": replace(board, rules=replace(board.rules, paused=AgentPause(c.now_ms, c.inputs.now)))}
 
 
 @effect
 def resume_agents(c: Context) -> Mapping[str, Any]:
-    """End the pause, if there is one."""
+    """End the pause of the agents, if they are paused."""
     board = c.regions.tasks
     return {"tasks": replace(board, rules=replace(board.rules, paused=UNSET))}
 
@@ -74,13 +77,18 @@ def task_stoppable(c: Context) -> Verdict:
 
 @effect
 def stop_task(c: Context) -> Mapping[str, Any]:
-    """End the attempt, if there is one, and let the task wait for a person. That does not count as a failure."""
-    task = stop(get_named_task(c), WaitCause.STOPPED, c.inputs.reason, c.now_ms)
+    """End the task's running attempt, if there is one, and let the task wait for a person.
+
+    The stop does not count as a failed attempt.
+    """
+    task = mark_task_stuck(get_named_task(c), WaitCause.STOPPED, c.inputs.reason, c.now_ms)
     return {"tasks": attempts.interrupt_attempt(c, task, c.inputs.reason)}
 
 
-def stop(task: BoardTask, cause: WaitCause, reason: str, now_ms: int) -> BoardTask:
-    """Return the task stuck and without an owner."""
+def mark_task_stuck(task: BoardTask, cause: WaitCause, reason: str, now_ms: int) -> BoardTask:
+    """Return a copy of ``task`` that is stuck, has no owner, and waits for a person because of ``cause`` and
+    ``reason``.
+    """
     return replace(clear_owner(move_to_state(task, "STUCK", now_ms)), wait=Wait(cause.value, reason))
 
 
@@ -118,5 +126,5 @@ def drop_task_v2(c: Context) -> Mapping[str, Any]:
 
 
 def drop(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
-    """Return the task dropped, with the reason as its note."""
+    """Return a copy of ``task`` in the state DROPPED, with ``reason`` as its note."""
     return replace(move_to_state(task, "DROPPED", now_ms), note=reason, expires_ms=0)

@@ -20,16 +20,16 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.hashing import is_hex
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct
 from swoosh.regions.board import attempts, councils, goals, pushes
-from swoosh.regions.board.fields import Amount, Branch, Source, check_commits, check_signature
+from swoosh.regions.board.fields import Amount, Branch, Source, check_commit_hashes, check_signature_format
 from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
 from swoosh.state import BoardTask, EvidenceRun, Finding, PushCause, Unpushed
 
-NOTES_MAX = 16
-"""A submission may have this many holds, and this many remarks."""
-PLAN_HOLD = "it proposes a plan, and none of its tasks begins before you accept it"
+SUBMISSION_NOTES_MAX = 16
+"""Limits the number of holds, and separately the number of remarks, that a submission may have."""
+PLAN_HOLD_REASON = "it proposes a plan, and none of its tasks begins before you accept it"
 
-Notes = Annotated[tuple[Text, ...], Meta(max_length=NOTES_MAX)]
-Subject = Annotated[str, Meta(min_length=1, max_length=limits.FINDING_SUBJECT_CHARS_MAX)]
+SubmissionNotes = Annotated[tuple[Text, ...], Meta(max_length=SUBMISSION_NOTES_MAX)]
+FindingSubject = Annotated[str, Meta(min_length=1, max_length=limits.FINDING_SUBJECT_CHARS_MAX)]
 
 
 @inputs
@@ -44,13 +44,16 @@ class TaskWork(Inputs, frozen=True):
 
     def __post_init__(self) -> None:
         if self.commit:
-            check_commits("commit", self.commit)
+            check_commit_hashes("commit", self.commit)
         elif not self.evidence:
             raise ValueError("commit: name the commit with the work, or give the address of the result as evidence")
 
 
-def _replace_work(task: BoardTask, work: TaskWork) -> BoardTask:
-    """Return the task with new work, and without the lease and the results that belong to earlier work."""
+def _replace_submitted_work(task: BoardTask, work: TaskWork) -> BoardTask:
+    """Return a copy of ``task`` with ``work`` as its submission.
+
+    The claim's lease, and the verdicts and checks of the earlier submission, are cleared.
+    """
     return replace(
         task,
         commit=work.commit,
@@ -72,11 +75,11 @@ class NewFinding(Inputs, frozen=True):
     """Reports something that was noticed about a submission. ``Finding`` explains the fields."""
 
     kind: Word
-    subjects: Annotated[tuple[Subject, ...], Meta(max_length=limits.FINDING_SUBJECTS_MAX)] = ()
+    subjects: Annotated[tuple[FindingSubject, ...], Meta(max_length=limits.FINDING_SUBJECTS_MAX)] = ()
     more: Count = 0
 
 
-class NewRun(Inputs, frozen=True):
+class NewEvidenceRun(Inputs, frozen=True):
     """Reports one result of testing a submission. ``EvidenceRun`` explains the fields."""
 
     kind: Word
@@ -96,24 +99,24 @@ class SubmissionWithEvidence(TaskWork, frozen=True):
     ``unpushed`` says why only the worker's machine has the commit.
     """
 
-    holds: Notes = ()
-    remarks: Notes = ()
+    holds: SubmissionNotes = ()
+    remarks: SubmissionNotes = ()
     attempt: attempts.AttemptReport | None = None
     signature: str = ""
     proposal: goals.TaskDrafts = ()
     findings: Annotated[tuple[NewFinding, ...], Meta(max_length=limits.TASK_FINDINGS_MAX)] = ()
-    runs: Annotated[tuple[NewRun, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
+    runs: Annotated[tuple[NewEvidenceRun, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
     base: str = ""
     change: str = ""
     unpushed: pushes.NewUnpushed | None = None
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        check_signature(self.signature)
+        check_signature_format(self.signature)
         check_distinct("findings", tuple(each.kind for each in self.findings))
         check_distinct("runs", tuple(each.kind for each in self.runs))
         if self.base:
-            check_commits("base", self.base)
+            check_commit_hashes("base", self.base)
         if self.change and not (self.base and is_hex(self.change, 64)):
             raise ValueError("change: expected 64 lower-case hex digits, together with a base")
         if self.unpushed and not (self.commit and (self.holds or self.unpushed.cause != PushCause.WITHHELD)):
@@ -140,11 +143,11 @@ def finish_task_with_evidence_v2(c: Context) -> Mapping[str, Any]:
     unreviewed. In that case its tasks are added now.
     """
     task, sent = get_named_task(c), c.inputs
-    plan = goals.convert_drafts(sent.proposal)
-    holds = (PLAN_HOLD, *sent.holds) if plan and task.goal and not task.goal.auto_accept else sent.holds
+    plan = goals.convert_to_proposed_tasks(sent.proposal)
+    holds = (PLAN_HOLD_REASON, *sent.holds) if plan and task.goal and not task.goal.auto_accept else sent.holds
     is_accepted = not holds and (plan or not (c.regions.tasks.rules.approvals or c.regions.council.board))
     submitted = replace(
-        _replace_work(move_to_state(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
+        _replace_submitted_work(move_to_state(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
         holds=holds or UNSET,
         remarks=sent.remarks or UNSET,
         signature=sent.signature or UNSET,
@@ -155,7 +158,7 @@ def finish_task_with_evidence_v2(c: Context) -> Mapping[str, Any]:
         unpushed=Unpushed(**asdict(sent.unpushed), since_ms=c.now_ms) if sent.unpushed else UNSET,
         goal=replace(task.goal, proposal=plan) if task.goal else UNSET,
         earlier_summary=UNSET,
-        submitted_as=councils.find_signers_role(c),
+        submitted_as=councils.find_signer_council_role(c),
     )
     board = attempts.end_attempt(c, submitted, attempts.make_attempt_record(c, "submitted"), sent.attempt)
     if task.goal and is_accepted:
@@ -194,7 +197,7 @@ def finish_task_late(c: Context) -> Mapping[str, Any]:
     assert last is not None, "task_held_last has seen it"
     completed = replace(last, outcome="submitted", cause="", reason="", ended_ms=c.now_ms)
     submitted = replace(
-        _replace_work(
+        _replace_submitted_work(
             move_to_state(task, "DONE" if c.regions.tasks.rules.approvals else "ACCEPTED", c.now_ms), c.inputs
         ),
         owner=last.owner,

@@ -16,16 +16,19 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, Text
 from swoosh.regions.board import removal, usage
-from swoosh.regions.board.fields import Commits, RequiredBranch, check_commits, check_ids
-from swoosh.regions.board.tasks import keep_latest, list_authors, move_to_state, reopen, replace_tasks
+from swoosh.regions.board.fields import Commits, RequiredBranch, check_commit_hashes, check_task_ids
+from swoosh.regions.board.tasks import append_keeping_latest, list_authors, move_to_state, reopen, replace_tasks
 from swoosh.state import BoardTask, MergeQueue
 
 
 @inputs
 class TargetMove(Inputs, frozen=True):
-    """Names the target's new commit, and the recorded one that it replaces. No merger made the ``foreign`` commits.
+    """Names the target branch's new ``commit``, and the ``previous`` recorded commit that it replaces.
 
-    ``resets`` is the number of resets that the sender knows of, since a reset may leave the recorded commit as it is.
+    ``foreign`` lists the new commits that no merger has made.
+
+    ``resets`` is the number of resets of the target branch that the sender knows of. It is needed because a reset may
+    leave the recorded commit unchanged.
     """
 
     branch: RequiredBranch
@@ -35,8 +38,8 @@ class TargetMove(Inputs, frozen=True):
     resets: Count = 0
 
     def __post_init__(self) -> None:
-        check_commits("commit", self.commit)
-        check_commits("foreign", *self.foreign)
+        check_commit_hashes("commit", self.commit)
+        check_commit_hashes("foreign", *self.foreign)
 
 
 @guard
@@ -54,20 +57,21 @@ def target_unchanged(c: Context) -> Verdict:
 
 @effect
 def record_target(c: Context) -> Mapping[str, Any]:
-    """Record the target's commit, and the commits that others have put there."""
+    """Record the target branch's new commit, and the commits on it that no merger has made."""
     board, sent = c.regions.tasks, c.inputs
     queue = board.queue or MergeQueue()
-    foreign = keep_latest(queue.foreign, sent.foreign, limits.TARGET_COMMITS_KEPT)
+    foreign = append_keeping_latest(queue.foreign, sent.foreign, limits.TARGET_COMMITS_KEPT)
     moved = replace(queue, branch=sent.branch, commit=sent.commit, foreign=foreign, target_failure="", resetting=False)
     return {"tasks": replace(board, queue=moved)}
 
 
 @inputs
 class TargetReset(Inputs, frozen=True):
-    """Names the commit to which the target goes back, the recorded one that it replaces, and the ``discarded`` tip.
+    """Names the ``commit`` to which the target branch is reset, the ``previous`` recorded commit, and the ``discarded``
+    tip.
 
-    The merged ``tasks`` that the target loses are opened again, or with ``drop`` dropped. ``foreign`` are the
-    recorded foreign commits that it loses.
+    ``tasks`` are the merged tasks that the branch loses. They are reopened, or dropped if ``drop`` is true. ``foreign``
+    lists the recorded commits that the branch loses and that no merger has made.
     """
 
     branch: RequiredBranch
@@ -80,10 +84,10 @@ class TargetReset(Inputs, frozen=True):
     foreign: Commits = ()
 
     def __post_init__(self) -> None:
-        check_commits("commit", self.commit)
-        check_commits("discarded", self.discarded)
-        check_commits("foreign", *self.foreign)
-        check_ids("tasks", *self.tasks)
+        check_commit_hashes("commit", self.commit)
+        check_commit_hashes("discarded", self.discarded)
+        check_commit_hashes("foreign", *self.foreign)
+        check_task_ids("tasks", *self.tasks)
 
 
 @effect
@@ -97,13 +101,13 @@ def reset_target_v2(c: Context) -> Mapping[str, Any]:
         branch=sent.branch,
         commit=sent.commit,
         foreign=tuple(each for each in queue.foreign if each not in sent.foreign),
-        discarded=keep_latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT),
+        discarded=append_keeping_latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT),
         target_failure="",
         resetting=True,
         resets=queue.resets + 1,
     )
     lost = [
-        (name, take_off_target(c, task, sent.reason, drop=sent.drop))
+        (name, reopen_or_drop_lost_task(c, task, sent.reason, drop=sent.drop))
         for name in sent.tasks
         if (task := board.entries.get(name)) and _may_be_on_target(task)
     ]
@@ -111,13 +115,19 @@ def reset_target_v2(c: Context) -> Mapping[str, Any]:
 
 
 def _may_be_on_target(task: BoardTask) -> bool:
-    """Say whether the target may have the task's work. A merger moves the branch before it reports the merge, and
-    that report must not be accepted after a reset."""
+    """Return whether the target branch may contain the task's work.
+
+    That includes an accepted task, because a merger moves the branch before it reports the merge. A reset must reopen
+    such a task too, so that the merger's late report is refused.
+    """
     return task.state == "MERGED" or (task.state == "ACCEPTED" and bool(task.commit))
 
 
-def take_off_target(c: Context, task: BoardTask, reason: str, *, drop: bool) -> BoardTask:
-    """Return a task whose work the target has lost. It is dropped, or else open again with all its tries."""
+def reopen_or_drop_lost_task(c: Context, task: BoardTask, reason: str, *, drop: bool) -> BoardTask:
+    """Return a copy of ``task`` after the target branch has lost the task's work.
+
+    The task is dropped if ``drop`` is true, and is otherwise reopened with its failures reset.
+    """
     task = replace(task, merged="", checks=UNSET, check_failure=UNSET, conflicts=UNSET)
     if drop:
         return replace(move_to_state(task, "DROPPED", c.now_ms), note=reason)

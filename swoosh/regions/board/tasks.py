@@ -18,22 +18,30 @@ def refuse_unknown_task(name: str) -> Verdict:
 
 
 def get_named_task(c: Context) -> BoardTask:
-    """Return the task that the step names, as it was before the step. A guard must have seen that it exists."""
+    """Return the task whose id is in the proposal's input ``task``, as it was before the transition.
+
+    A guard must already have checked that the task exists.
+    """
     return c.regions.tasks.entries[c.inputs.task]
 
 
 def replace_named_task(c: Context, task: BoardTask) -> Tasks:
-    """Return the board with this task in the place of the one that the step names."""
+    """Return the board in which ``task`` replaces the task whose id is in the proposal's input ``task``."""
     return replace_tasks(c.regions.tasks, [(c.inputs.task, task)])
 
 
 def replace_tasks(board: Tasks, tasks: Iterable[tuple[str, BoardTask]]) -> Tasks:
-    """Return the board with these tasks, each under its id."""
+    """Return a copy of ``board`` in which each of ``tasks`` is stored under its id, replacing any task with the
+    same id.
+    """
     return replace(board, entries=board.entries.update(tasks))
 
 
 def move_to_state(task: BoardTask, state: str, now_ms: int) -> BoardTask:
-    """Return the task in another state. If its merge was delayed, that is over."""
+    """Return a copy of ``task`` that has been in ``state`` since ``now_ms``.
+
+    Any recorded reason for a delayed merge is cleared.
+    """
     return replace(task, state=state, since_ms=now_ms, delay="")
 
 
@@ -43,29 +51,45 @@ def clear_owner(task: BoardTask) -> BoardTask:
 
 
 def reopen(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
-    """Return the task open again and without an owner. It keeps the reason for later attempts."""
+    """Return a copy of ``task`` that is open and has no owner.
+
+    ``reason`` is stored in the task for later attempts to read.
+    """
     return replace(clear_owner(move_to_state(task, "OPEN", now_ms)), reasons=append_reason(task, reason))
 
 
 def append_reason(task: BoardTask, reason: str) -> tuple[str, ...]:
-    """Return the task's latest reasons, ending with this one. A reason that is given again is kept only once."""
+    """Return the task's stored reasons for being reopened, with ``reason`` appended.
+
+    An earlier copy of the same reason is removed, and the oldest reasons are dropped if there are too many.
+    """
     others = (each for each in task.reasons if each != reason)
     return (*others, reason)[-limits.REJECTIONS_KEPT :]
 
 
-def count_failure(task: BoardTask, rules: TaskRules) -> BoardTask:
-    """Return the task with one more failure. It is stuck if that was its last try."""
+def count_failed_attempt(task: BoardTask, rules: TaskRules) -> BoardTask:
+    """Return a copy of ``task`` with one more failed attempt.
+
+    The task becomes stuck if it has reached the retry limit in ``rules``.
+    """
     failures = task.failures + 1
     return replace(task, failures=failures, state="STUCK" if failures >= rules.tries else task.state)
 
 
 def list_authors(task: BoardTask) -> dict[str, int] | UnsetType:
-    """Return the task's authors, including its owner. A claim from before statechart 5 has recorded no author."""
+    """Return the task's authors, each with the number of its first claim, or UNSET if there are none.
+
+    The current owner is always included, because a claim from before statechart version 5 did not record its owner as
+    an author.
+    """
     owner = {task.owner: task.claims} if task.owner else {}
     return owner | (task.authors or {}) or UNSET
 
 
-def keep_latest(earlier: Iterable[str], new: Iterable[str], most: int) -> tuple[str, ...]:
-    """Return the last ``most`` of these names, newest last. A name that comes again moves to the end."""
+def append_keeping_latest(earlier: Iterable[str], new: Iterable[str], most: int) -> tuple[str, ...]:
+    """Append the names ``new`` to ``earlier``, and return the last ``most`` names.
+
+    A name that occurs again is kept only at its latest position.
+    """
     newest_first = dict.fromkeys(reversed([*earlier, *new]))
     return tuple(reversed(newest_first))[-most:]

@@ -1,7 +1,8 @@
-"""Counts what agents use, and holds tasks to their budgets.
+"""Counts the tokens and cost that agents use, and enforces the budgets.
 
-What an attempt uses is added to the task, the day and the project as it is reported: with heartbeats, and at its end.
-No claim is accepted while a budget is spent. A task that has spent its own is STUCK whenever it would be OPEN.
+An attempt's usage is added to the task, the day and the project as it is reported, both with heartbeats and at the
+attempt's end. No claim is accepted while a budget is spent. A task that has spent its own budget is STUCK whenever it
+would otherwise be OPEN.
 """
 
 from __future__ import annotations
@@ -32,14 +33,15 @@ class UsageReport(Inputs, frozen=True):
 
     @property
     def usage(self) -> Usage:
-        """Returns the same figures as the state stores them."""
+        """Convert this report to the ``Usage`` that the state stores."""
         return Usage(**asdict(self))
 
 
 def add_usage(c: Context, task: BoardTask, more: UsageTotal, used_at_ms: int) -> Tasks:
-    """Return the board with ``task`` in the place of the named one, and with more usage.
+    """Return the board in which ``task`` replaces the task that the step names, with the usage ``more`` added.
 
-    The usage is added to the task, to the project, and to the day of ``used_at_ms``. That may spend the task's budget.
+    The usage is added to the task, to the project, and to the day of ``used_at_ms``. An open task that has thereby
+    spent its budget becomes stuck.
     """
     board = c.regions.tasks
     charged = replace(task, used=budgets.summed([task.used or UsageTotal(), more]))
@@ -51,7 +53,10 @@ def add_usage(c: Context, task: BoardTask, more: UsageTotal, used_at_ms: int) ->
 
 
 def enforce_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
-    """Return the task as it is, unless it is open and has spent its budget. Then it is stuck, and says why."""
+    """Return ``task`` unchanged, unless it is open and has spent its budget.
+
+    In that case, return a copy that is stuck, with the spent budget as the reason.
+    """
     if task.state == "OPEN" and (spent := budgets.task_spent(rules, task)):
         return replace(task, state="STUCK", wait=Wait(WaitCause.BUDGET.value, spent), since_ms=now_ms)
     return task
@@ -69,14 +74,14 @@ def budget_left(c: Context) -> Verdict:
     return passed("no budget is spent")
 
 
-Limit = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
+BudgetLimit = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
 
 
 class BudgetLimits(Inputs, frozen=True):
-    """Gives the limits of a budget. Without any limit, the budget is removed."""
+    """Gives the token limit and the cost limit of a budget. If both are left out, the budget is removed."""
 
-    tokens: Limit | None = None
-    cost_micros: Limit | None = None
+    tokens: BudgetLimit | None = None
+    cost_micros: BudgetLimit | None = None
 
 
 @inputs
@@ -89,7 +94,11 @@ class BudgetChanges(Inputs, frozen=True):
 
 @effect
 def set_budgets(c: Context) -> Mapping[str, Any]:
-    """Change the budgets that are named. Open tasks that have spent theirs wait, and those with some left go on."""
+    """Change the budgets that the inputs name.
+
+    Open tasks that have spent the new budget become stuck. Tasks that were stuck on their budget are reopened if they
+    now have some budget left.
+    """
     board, sent = c.regions.tasks, c.inputs
     named = {"task_budget": sent.task, "day_budget": sent.day}
     rules = replace(board.rules, **{name: _convert_budget(each) for name, each in named.items() if each is not UNSET})

@@ -13,14 +13,14 @@ from msgspec import UNSET, Meta
 from msgspec.structs import asdict, replace
 
 from swoosh import limits
-from swoosh.board_council import is_planning
+from swoosh.board_council import is_goal_being_planned
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.inputs import Count, Inputs, OptionalText, Text
 from swoosh.regions.board import attempts, councils, goals, retries, usage
-from swoosh.regions.board.fields import check_signature
+from swoosh.regions.board.fields import check_signature_format
 from swoosh.regions.board.tasks import (
-    count_failure,
+    count_failed_attempt,
     get_named_task,
     move_to_state,
     refuse_unknown_task,
@@ -33,7 +33,7 @@ APPROVE, REJECT = "approve", "reject"
 QUOTE_CHARS_MAX = 1_000
 
 
-class NewComment(Inputs, frozen=True):
+class NewLineComment(Inputs, frozen=True):
     """Holds a comment on a line of a submission. ``LineComment`` explains the fields."""
 
     file: Text
@@ -43,16 +43,18 @@ class NewComment(Inputs, frozen=True):
     removed: bool = False
 
 
-Comments = Annotated[tuple[NewComment, ...], Meta(max_length=limits.COMMENTS_MAX)]
+NewLineComments = Annotated[tuple[NewLineComment, ...], Meta(max_length=limits.COMMENTS_MAX)]
 
 
 @inputs
 class VerdictWithCommands(Inputs, frozen=True):
-    """Says ``approve`` or ``reject`` for exactly this commit (or evidence). A rejection says why.
+    """Gives the verdict ``approve`` or ``reject`` on exactly the named commit (or evidence) of a task.
+
+    A rejection needs a ``reason``.
 
     The ``signature`` of an approval goes into the receipt of the merge. The ``comments`` of a rejection go to the next
-    attempt. The approval of a proposed plan adds its tasks, or in their place the ``tasks`` that an operator sends.
-    Only the acceptance commands in ``tasks`` are run.
+    attempt. Approving a goal's proposed plan adds the plan's tasks, unless an operator sends other ``tasks`` to add
+    instead. Acceptance commands are run only if they come from the operator's ``tasks``.
     """
 
     task: str
@@ -61,7 +63,7 @@ class VerdictWithCommands(Inputs, frozen=True):
     reason: OptionalText = ""
     signature: str = ""
     tasks: goals.TaskDrafts = ()
-    comments: Comments = ()
+    comments: NewLineComments = ()
 
     def __post_init__(self) -> None:
         if self.verdict not in (APPROVE, REJECT):
@@ -70,7 +72,7 @@ class VerdictWithCommands(Inputs, frozen=True):
             raise ValueError("reason: say what is wrong, so that the next one can mend it")
         if self.comments and self.verdict != REJECT:
             raise ValueError("comments: send them with a rejection, since no agent reads those of an approval")
-        check_signature(self.signature)
+        check_signature_format(self.signature)
 
 
 @guard
@@ -119,46 +121,54 @@ def plan_fits(c: Context) -> Verdict:
 
 @effect
 def judge_task_v5(c: Context) -> Mapping[str, Any]:
-    """Record the verdict, and forget those of revoked identities.
+    """Record the verdict, and remove the verdicts of revoked identities.
 
-    A rejection counts the attempt as failed, and opens the task again. An operator's approval accepts the task, and so
-    do enough other approvals unless the submission is held. When a goal is accepted, the tasks of its plan are added.
-    In a council, approved work stays DONE until REVERB.
+    A rejection counts the attempt as failed, and reopens the task. An operator's approval accepts the task. Enough
+    approvals of agents also accept it, unless only a person may approve the submission. When a goal is accepted, the
+    tasks of its plan are added. If a council works on the board, approved work stays DONE until the council's phase
+    REVERB.
     """
     task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
     is_operator, is_rejection = signed_by_operator(c), sent.verdict == REJECT
     verdicts = {by: review for by, review in task.verdicts.items() if not is_revoked(c, by)}
     has_council, signature = bool(c.regions.council.board), UNSET if is_rejection else sent.signature or UNSET
     by_operator = (has_council and is_operator) or UNSET
-    verdicts[c.principal] = Review(sent.verdict, sent.reason, signature, by_operator, councils.find_signers_role(c))
+    verdicts[c.principal] = Review(
+        sent.verdict, sent.reason, signature, by_operator, councils.find_signer_council_role(c)
+    )
     cycle = c.regions.cycle if has_council and c.regions.execution.plan else UNSET
     given = replace(make_past_verdict(c, sent.verdict, c.principal), base=task.base, change=task.change, cycle=cycle)
     judged = replace(task, verdicts=verdicts, past_verdicts=append_past_verdict(task, given))
 
     if is_rejection:
         judged = retries.reopen_for_next_attempt(judged, sent.reason, c.now_ms)
-        judged = replace(judged, attempts=attempts.mark_last_attempt(task, "failed", sent.reason))
+        judged = replace(judged, attempts=attempts.set_submitted_attempt_outcome(task, "failed", sent.reason))
         if not (task.goal and is_operator):  # asking for another plan is an ordinary part of planning
-            judged = count_failure(judged, rules)
+            judged = count_failed_attempt(judged, rules)
         return {"tasks": replace_named_task(c, usage.enforce_budget(judged, rules, c.now_ms))}
 
     is_approved = is_operator or (len(verdicts) >= rules.approvals and not task.holds)
-    is_accepted = is_approved and (is_planning(task) or not has_council)
+    is_accepted = is_approved and (is_goal_being_planned(task) or not has_council)
     board = replace_named_task(c, move_to_state(judged, "ACCEPTED", c.now_ms) if is_accepted else judged)
     if task.goal and is_accepted:
-        edited_plan = goals.convert_drafts(sent.tasks)  # plan_fits has seen that only an operator sends one
+        edited_plan = goals.convert_to_proposed_tasks(sent.tasks)  # plan_fits has seen that only an operator sends one
         plan = edited_plan or task.goal.proposal
         board = goals.add_planned_tasks(board, sent.task, plan, c.now_ms, by_operator=bool(edited_plan))
     return {"tasks": board}
 
 
 def make_past_verdict(c: Context, verdict: str, by: str) -> PastVerdict:
-    """Return the record of a verdict that is given now, with the step's commit, reason and comments."""
+    """Build the entry for a task's history of verdicts, from ``verdict``, its author ``by``, and the commit, reason
+    and comments in the step's inputs.
+    """
     sent = c.inputs
     comments = tuple(LineComment(**asdict(each)) for each in sent.comments)
     return PastVerdict(get_named_task(c).claims, sent.commit, by, verdict, c.now_ms, sent.reason, comments)
 
 
 def append_past_verdict(task: BoardTask, given: PastVerdict) -> tuple[PastVerdict, ...]:
-    """Return the latest verdicts on all of the task's submissions, ending with this one."""
+    """Return the task's history of verdicts with ``given`` appended.
+
+    The oldest verdicts are dropped if there are too many.
+    """
     return (*(task.past_verdicts or ()), given)[-limits.VERDICTS_KEPT :]

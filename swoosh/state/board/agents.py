@@ -6,10 +6,12 @@ from swoosh.state.base import StateValue
 
 
 class AgentPool(StateValue, frozen=True):
-    """Describes ``size`` agents of one ``kind`` and role. They count as gone at ``until_ms``, unless they report again.
+    """Describes a pool of ``size`` agents of one ``kind`` and role.
 
-    They take only tasks whose labels are among their ``labels``. They are not ``available`` while they wait for a login
-    or for a usage limit to end.
+    The pool counts as gone at ``until_ms``, unless it reports again.
+
+    The agents take only tasks whose labels are all among the pool's ``labels``. ``available`` is false while the agents
+    wait for a login or for a usage limit to end.
     """
 
     kind: str
@@ -21,7 +23,10 @@ class AgentPool(StateValue, frozen=True):
 
 
 class AgentPause(StateValue, frozen=True):
-    """A person has paused all agents. With ``now``, running attempts stop too; otherwise they finish."""
+    """Records that a person has paused all agents.
+
+    If ``now`` is true, running attempts stop too. Otherwise they are allowed to finish.
+    """
 
     since_ms: int
     now: bool = False

@@ -30,7 +30,7 @@ class AttemptOutcome(StrEnum):
     """The agent could not work, for a reason unrelated to the task."""
     INTERRUPTED = "interrupted"
     CONFLICT = "conflict"
-    """Its submission no longer merges into the target."""
+    """The attempt's submission no longer merges cleanly into the target branch."""
 
 
 class AttemptCause(StrEnum):
@@ -44,7 +44,7 @@ class AttemptCause(StrEnum):
     MACHINE = "machine"
     """The workspace could not be prepared: a full disk, for example, or a setup command that fails."""
     UNKNOWN = "unknown"
-    """The command failed at once, with no known message."""
+    """The agent's command failed at once, without an error message that SWOOSH recognises."""
     STOPPED = "stopped"
     """Somebody stopped the agent, or took the task from it."""
     SLEEP = "sleep"
@@ -64,7 +64,7 @@ class WaitCause(StrEnum):
     BUDGET = "budget"
     STOPPED = "stopped"
     DECLINED = "declined"
-    """A person has closed its pull request without merging it."""
+    """A person has closed the task's pull request without merging it."""
     NO_PROGRESS = "no_progress"
     """Too many of the task's attempts have ended in ways that do not count as failures."""
 
@@ -73,19 +73,24 @@ class ConflictCause(StrEnum):
     """Says why a submission can no longer be merged, and so which commit a ``ConflictSource`` names."""
 
     FILES = "files"
-    """Git cannot merge it. The commit is the target's oldest change to those files that the submission lacks."""
+    """Git cannot merge the submission.
+
+    The named commit is the target branch's oldest change to the conflicting files that the submission lacks.
+    """
     DISCARDED_WORK = "discarded_work"
-    """It builds on a tip of the target that a person has discarded."""
+    """The submission builds on a former tip of the target branch, which a person has discarded by resetting that
+    branch.
+    """
     DROPPED_BASE = "dropped_base"
-    """It builds on a commit that the target, or the forge's base branch, lacks."""
+    """The submission builds on a commit that the target branch, or the forge's base branch, does not contain."""
     PUSHED_COMMITS = "pushed_commits"
-    """It lacks a commit that a person has pushed to its pull request."""
+    """The submission lacks a commit that a person has pushed to the task's pull request."""
 
 
 class ConflictSource(StateValue, frozen=True):
-    """Identifies a conflict, so that a repeated one can be recognised.
+    """Identifies a merge conflict, so that a repeat of the same conflict can be recognised.
 
-    ``cause`` is a value of ``ConflictCause``, which explains ``commit``.
+    ``cause`` is a value of ``ConflictCause``, whose members say which commit ``commit`` is.
     """
 
     cause: str
@@ -95,12 +100,12 @@ class ConflictSource(StateValue, frozen=True):
 class Attempt(StateValue, frozen=True):
     """Records one finished run of one agent on one task.
 
-    ``number`` is the claim that it belongs to, and a review has the number of the attempt that it reviewed. ``role``,
-    ``outcome`` and ``cause`` hold values of ``AttemptRole``, ``AttemptOutcome`` and ``AttemptCause``. They are declared
-    as text, so that an older SDK can still read a board with newer values. ``base`` is the commit on which the attempt
-    began, and ``merges`` is how many tasks were finished then. ``transcript`` is the hash of its output, which stays
-    out of the log. ``kind`` names the agent's program, such as ``claude``. ``conflict`` says why its submission could
-    not be merged.
+    ``number`` is the number of the task's claim that the run belongs to, and a review has the number of the attempt
+    that it reviewed. ``role``, ``outcome`` and ``cause`` hold values of ``AttemptRole``, ``AttemptOutcome`` and
+    ``AttemptCause``. They are declared as text, so that an older SDK can still read a board with newer values. ``base``
+    is the commit on which the attempt began, and ``merges`` is how many tasks were finished at that time.
+    ``transcript`` is the hash of the agent's output, which stays out of the log. ``kind`` names the agent's program,
+    such as ``claude``. ``conflict`` says why the attempt's submission could not be merged.
     """
 
     number: int

@@ -38,7 +38,8 @@ class FindingKind(StrEnum):
 class Finding(StateValue, frozen=True):
     """Describes a finding that a submission's reviewer should know about. ``kind`` holds a value of ``FindingKind``.
 
-    ``subjects`` are the first of the tests, files or commands that it concerns, and ``more`` counts the others.
+    ``subjects`` lists the first few tests, files or commands that the finding concerns, and ``more`` is the number of
+    further subjects.
     """
 
     kind: str
@@ -52,11 +53,11 @@ class RunKind(StrEnum):
     BASE = "base"
     SUBMISSION = "submission"
     OLD_TESTS = "old_tests"
-    """The old tests ran on the new code."""
+    """The tests from before the attempt ran on the submitted code."""
     NEW_TESTS = "new_tests"
-    """The new tests ran on the old code."""
+    """The submitted tests ran on the code from before the attempt."""
     OLD_SETTINGS = "old_settings"
-    """The new code and tests ran with the old settings of the check."""
+    """The submitted code and tests ran with the check's settings from before the attempt."""
     ACCEPTANCE_BEFORE = "acceptance_before"
     ACCEPTANCE_AFTER = "acceptance_after"
 
@@ -69,12 +70,12 @@ class RunOutcome(StrEnum):
     BUILD_FAILED = "build_failed"
     """The setup failed, or the tests could not be built or imported."""
     FLAKY = "flaky"
-    """It failed, and passed when it was repeated."""
+    """The test run failed, and then passed when it was repeated."""
     TIMED_OUT = "timed_out"
     UNKNOWN = "unknown"
-    """It could not be started, or was killed."""
+    """The test run could not be started, or was killed."""
     NOT_NEEDED = "not_needed"
-    """The result follows from the diff."""
+    """The tests were not run, because their result follows from the submission's diff."""
     TOO_SLOW = "too_slow"
     NOT_RUN = "not_run"
 

@@ -1,4 +1,6 @@
-"""These values record how the target follows the user's branch, and which work the user has taken."""
+"""These values record how the target branch follows the user's branch, and which merged work the user has taken
+into their own branch.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +10,8 @@ from swoosh.state.base import StateValue
 
 
 class TakenWork(StateValue, frozen=True):
-    """Names the ``commit`` on the user's ``branch`` that contains a copy of the work of a ``merge``, as a squash
-    commit does.
+    """Records that the user has taken merged work: ``commit``, on the user's ``branch``, contains a copy of the
+    work in the merge commit ``merge``, for example as a squash commit.
     """
 
     merge: str
@@ -21,16 +23,17 @@ class RebuildChoice(StrEnum):
     """Says what a person wants done with merged work when the target is rebuilt."""
 
     KEEP = "keep"
-    """Keep the work on the rebuilt target, and offer it again."""
+    """The work stays on the rebuilt target branch, and is offered to the user again."""
     TAKEN = "taken"
-    """The user's branch already has as much of the work as they want."""
+    """The user's branch already has as much of the work as the user wants."""
     REDO = "redo"
     DROP = "drop"
 
 
 class RebuildAnswer(StateValue, frozen=True):
-    """Holds a person's ``RebuildChoice`` for a ``commit`` of the target, which is either the merge of a ``task`` or
-    a foreign commit.
+    """Holds a person's ``RebuildChoice`` for one ``commit`` of the target branch.
+
+    That commit is either the merge commit of ``task``, or a commit that no merger has made.
     """
 
     commit: str
@@ -39,13 +42,13 @@ class RebuildAnswer(StateValue, frozen=True):
 
 
 class Following(StateValue, frozen=True):
-    """Records how the target follows the user's ``branch``.
+    """Records how the target branch follows the user's ``branch``.
 
-    ``version`` counts the transitions that have changed this record.
-
-    ``commit`` contains every commit that the target has received from that branch. A person may have ``requested`` that
-    the target be rebuilt, with ``answers``. ``replaced`` are the latest tips that rebuilds have left behind, and
-    ``removed`` are the oldest commits below them that the user had removed from their branch.
+    ``version`` counts the transitions that have changed this record. ``commit`` is a commit of the user's branch that
+    contains everything that the target branch has received from there. ``requested`` is true if a person has asked for
+    a rebuild of the target branch, and ``answers`` has that person's choices. ``replaced`` lists the latest tips of the
+    target branch that rebuilds have replaced. ``removed`` lists the oldest commits below those tips that the user had
+    removed from their branch.
     """
 
     branch: str = ""

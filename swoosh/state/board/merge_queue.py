@@ -14,21 +14,21 @@ class CheckPurpose(StrEnum):
     """Says which combination of target and submissions a check was run on."""
 
     BATCH = "batch"
-    """The check ran on the target with one or more submissions merged into it."""
+    """The check ran on the target branch with one or more submissions merged into it."""
     TARGET = "target"
-    """The check ran on the target alone, to learn whether a submission is the cause of a failure."""
+    """The check ran on the target branch alone, to learn whether a submission is the cause of a failure."""
     COMMITS = "commits"
-    """The check ran on the target with commits that are not submissions: the user's newest ones, or merged work
-    that is being restored.
+    """The check ran on the target branch with commits that are not submissions: the user's newest commits, or
+    merged work that is being restored.
     """
     DIAGNOSIS = "diagnosis"
-    """The check ran on a failing submission with an older target, to find the task in combination with which it
-    fails.
+    """The check ran on a failing submission together with an older commit of the target branch, to find the merged
+    task that makes the submission fail.
     """
 
 
 class CheckOutcome(StrEnum):
-    """Says how a check ended. In a project without a check command, it always passes."""
+    """Says how a merger's check ended. In a project without a check command, the outcome is always PASSED."""
 
     PASSED = "passed"
     FAILED = "failed"
@@ -66,9 +66,9 @@ class Check(StateValue, frozen=True):
 
 
 class RunningCheck(StateValue, frozen=True):
-    """Describes the most recently started check, until a check ends.
+    """Describes the check that a merger has started most recently. The record is removed when any check ends.
 
-    If its merger has died, it counts as over at ``until_ms``.
+    If the merger has died, the check counts as over at ``until_ms``.
     """
 
     purpose: str
@@ -80,9 +80,9 @@ class RunningCheck(StateValue, frozen=True):
 class MergeWarning(StateValue, frozen=True):
     """Holds a merger's warning for people, about the project or about one ``task``.
 
-    ``code`` is its reason code. ``text`` says what happened, ``advice`` says what to do, and ``detail`` has the output
-    of a check. ``commit`` distinguishes one occurrence from the next, and ``since_ms`` is when this one was first
-    recorded.
+    ``code`` is the reason code. ``text`` says what happened, ``advice`` says what to do, and ``detail`` has the output
+    of a check. ``commit`` distinguishes separate occurrences of the same warning, and ``since_ms`` is when this
+    occurrence was first recorded.
     """
 
     code: str
@@ -103,13 +103,14 @@ class MergeQueue(StateValue, frozen=True):
     """Records the state of the target branch and its checks. The queue itself consists of the accepted tasks.
 
     ``commit`` is where the target ``branch`` should point, and both are empty until a merger has recorded them.
-    ``checks`` are the latest checks, newest last, and ``flaky`` counts all flaky ones. ``target_failure`` is the end of
-    the output if the target alone failed its last check. ``foreign`` are the latest commits that others have put on it.
+    ``checks`` are the latest checks, newest last, and ``flaky`` counts all flaky checks. ``target_failure`` is the end
+    of the output if the target branch alone failed its last check. ``foreign`` are the latest commits on the branch
+    that no merger has made. ``discarded`` are the latest tips that a person has given up by resetting the branch.
+    ``resets`` counts the resets, and ``resetting`` is true until a merger has confirmed that it has moved the branch
+    after the last reset.
 
-    ``discarded`` are the latest tips that a person has given up by resetting the target. ``resets`` counts the resets,
-    and ``resetting`` is true until a merger has confirmed that the branch has followed the last one.
-
-    Statechart 6 adds the mergers' ``warnings``, newest last, and ``following``. A rebuild counts as a reset.
+    Statechart 6 adds the mergers' ``warnings``, newest last, and ``following``. A rebuild of the target branch counts
+    as a reset.
     """
 
     branch: str = ""

@@ -34,7 +34,10 @@ class RequestKind(StrEnum):
 
 
 class Choice(StateValue, frozen=True):
-    """Describes one answer that an agent offers for its request. ``allows`` means that it grants a permission."""
+    """Describes one of the answers that an agent offers a person to choose from.
+
+    ``allows`` is true if choosing it grants the agent a permission.
+    """
 
     id: str
     label: str

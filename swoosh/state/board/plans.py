@@ -9,14 +9,18 @@ from swoosh.state.base import StateValue
 PRIORITY_NORMAL, PRIORITY_LOWEST = 2, 4
 """Priorities go from 0, the most urgent, to 4."""
 TASK_ORDER_SPACING = 1 << 20
-"""The positions of two tasks that were added one after the other are this far apart, so that others fit in between."""
+"""Sets the distance between the default ``order`` values of two tasks that were added one after the other.
+
+The distance leaves room to place other tasks between them.
+"""
 
 
 class PlanOrigin(StateValue, frozen=True):
-    """Names the plan file that a task comes from, and its phase in that file.
+    """Names the plan file that a task comes from, and the task's phase in that file.
 
-    ``digest`` identifies the file's text for the task when the two were last synchronised. ``withdrawn`` means that the
-    file no longer asks for the task. If such a task is dropped, the file is the reason, and not a person.
+    ``digest`` is a hash of the task's text in the file when task and file were last synchronised. ``withdrawn`` means
+    that the file no longer lists the task. If a withdrawn task is dropped, that happened because of the file, and not
+    by a person's decision.
     """
 
     file: str
@@ -39,9 +43,10 @@ class ProposedTask(StateValue, frozen=True):
 
 
 class Goal(StateValue, frozen=True):
-    """Marks a task whose result is a plan. Its latest ``proposal`` stays until it is approved, and is then ``added``.
+    """Marks a task as a goal, whose result is a plan of further tasks.
 
-    With ``auto_accept``, a proposal needs no approval.
+    ``proposal`` holds the latest proposed tasks until they are approved. ``added`` then lists the ids of the tasks that
+    were added. With ``auto_accept``, a proposal needs no approval.
     """
 
     auto_accept: bool = False

@@ -19,12 +19,11 @@ class ForgeKind(StrEnum):
 
 class Delivery(StateValue, frozen=True):
     """Says that accepted work is delivered as pull requests at a forge of the kind ``forge``, and that only the forge
-    merges it.
+    merges the work.
 
-    A task whose pull request is closed waits for a person. With ``reopens``, it is reopened instead, which counts as a
-    failed attempt.
-
-    Statechart 6 adds ``stacks``: a task may begin as soon as its dependencies are in open pull requests.
+    A task whose pull request is closed waits for a person. If ``reopens`` is true, the task is reopened instead, which
+    counts as a failed attempt. Statechart 6 adds ``stacks``, which lets a task begin as soon as its dependencies are in
+    open pull requests.
     """
 
     forge: str
@@ -60,11 +59,11 @@ class PullContent(StateValue, frozen=True):
 
 
 class PullRequest(StateValue, frozen=True):
-    """Records a task's latest pull request, and the submission ``commit`` that was last delivered to it.
+    """Records a task's latest pull request, and the submitted ``commit`` that was last delivered to that pull request.
 
     ``state`` is a value of ``PullState``. Statechart 6 adds the other fields. Without ``content``, the pull request
-    contains the submission itself. Tasks may begin on top of a ``stackable`` one. ``altered`` means that people changed
-    the work before they merged it.
+    contains the submitted commit itself. If ``stackable`` is true, dependent tasks may begin on top of the pull
+    request. ``altered`` means that people changed the work before they merged it.
     """
 
     number: int
@@ -89,14 +88,14 @@ class SteeringAction(StrEnum):
     RETRY = "retry"
     DROP = "drop"
     NOTHING = "nothing"
-    """The events are only recorded as handled."""
+    """No action is taken on the task. The forge's events are only recorded as handled."""
 
 
 class HandledEvents(StateValue, frozen=True):
     """Records which comments, reviews and other events at the forge have been handled for a task.
 
-    ``latest`` has their ids, each with its time by the forge's clock. When it is full, the oldest are dropped, and
-    everything before ``before_ms`` counts as handled.
+    ``latest`` maps the id of each recent event to its time by the forge's clock. When ``latest`` is full, the oldest
+    events are dropped from it. Every event before ``before_ms`` counts as handled.
     """
 
     latest: dict[str, int] = {}

@@ -11,16 +11,17 @@ class PushCause(StrEnum):
     """Says why a submission was not pushed."""
 
     WITHHELD = "withheld"
-    """It seems to contain a secret, or changes a protected CI file."""
+    """The push was withheld because the submission seems to contain a secret, or changes a protected CI file."""
     REFUSED = "refused"
-    """The remote does not let its machine push there, whatever the work is."""
+    """The shared remote refuses pushes from the worker's machine, whatever the submission contains."""
 
 
 class Unpushed(StateValue, frozen=True):
-    """Describes a submission that exists only on its ``machine``, in a project whose machines share a remote.
+    """Describes a submission that exists only on the worker's ``machine``, because it has not been pushed to the
+    project's shared remote.
 
-    ``cause`` is a value of ``PushCause``, and ``reason`` has the findings or the remote's error message. An operator
-    may have ``allowed`` the push. The submission has been unpushed since ``since_ms``.
+    ``cause`` is a value of ``PushCause``, and ``reason`` has the scan's findings or the remote's error message.
+    ``allowed`` is true if an operator has allowed the push. The submission has been waiting since ``since_ms``.
     """
 
     machine: str

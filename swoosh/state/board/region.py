@@ -50,9 +50,9 @@ class TaskRules(StateValue, frozen=True):
 
     @property
     def check_hash(self) -> str:
-        """Return a short hash of the setup and check commands.
+        """Return a short hash of the board's setup command and check command.
 
-        The result of a check counts only while this hash is unchanged.
+        The recorded result of a check is valid only while this hash is unchanged.
         """
         return compute_hex_digest("check", canonical.encode([self.setup or "", self.check]))[:16]
 
@@ -79,11 +79,11 @@ class Tasks(StateRegion, frozen=True):
 
     @property
     def count_against_limit(self) -> int:
-        """Return the number of tasks that count against ``TASKS_MAX``."""
+        """Return the number of tasks that count toward ``TASKS_MAX``, the limit on a board's unfinished tasks."""
         return self.entries.count(_counts_against_limit)
 
     def iter_unfinished_tasks(self) -> Iterator[tuple[str, BoardTask]]:
-        """Yield the unfinished tasks, without visiting all the finished ones."""
+        """Yield the id and the task for each unfinished task, without visiting all the finished tasks."""
         return self.entries.iter_matching(_is_unfinished)
 
 

@@ -154,10 +154,10 @@ class BoardTask(StateValue, frozen=True):
     submitted_as: str | msgspec.UnsetType = msgspec.UNSET
 
     @property
-    def first_merge(self) -> str:
-        """Return the commit that first merged the task's submission.
+    def first_merge_commit(self) -> str:
+        """Return the commit that first merged the task's submission, or an empty string if the task is not merged.
 
-        Unlike ``merged``, it does not change when the target is rebuilt.
+        Unlike ``merged``, this commit does not change when the target branch is rebuilt.
         """
         return self.merged and (self.carried_from or self.merged)
 
@@ -168,7 +168,9 @@ class BoardTask(StateValue, frozen=True):
 
     @property
     def effective_order(self) -> int:
-        """Return the task's position among the tasks. Without an ``order``, it is derived from the task's number."""
+        """Return the task's position in the start order: its ``order`` if that is set, and otherwise a value
+        derived from the task's number.
+        """
         return self.order or self.number * TASK_ORDER_SPACING
 
     @property
@@ -183,7 +185,8 @@ class BoardTask(StateValue, frozen=True):
 
     @property
     def awaited_push(self) -> Unpushed | None:
-        """Return the details of a pending push, or None.
+        """Return the details of the task's submission that still has to be pushed to the shared remote, or None if no
+        push is pending.
 
         Until the submission is pushed, it cannot be reviewed by agents or merged.
         """
@@ -191,13 +194,17 @@ class BoardTask(StateValue, frozen=True):
 
     @property
     def is_push_allowed(self) -> bool:
-        """Return whether an operator has allowed the pending push, or has approved the held work."""
+        """Return whether the task's unpushed submission may be pushed, because an operator has allowed the push or
+        has approved a submission that only a person may approve.
+        """
         push = self.awaited_push
         return push is not None and (push.allowed or (self.state == "ACCEPTED" and bool(self.holds)))
 
     @property
-    def is_withheld(self) -> bool:
-        """Return whether the submission stays on its machine until an operator decides."""
+    def is_push_withheld(self) -> bool:
+        """Return whether the task's submission must not be pushed to the shared remote until an operator allows
+        that.
+        """
         push = self.awaited_push
         return push is not None and push.cause == PushCause.WITHHELD and not self.is_push_allowed
 
@@ -212,12 +219,16 @@ class BoardTask(StateValue, frozen=True):
         pull = self.open_pull_request
         return self.state == "ACCEPTED" and pull is not None and pull.commit == self.commit
 
-    def has_handled(self, event: str, at_ms: int) -> bool:
-        """Return whether the forge's event with this id and time has been handled."""
+    def has_handled_event(self, event: str, at_ms: int) -> bool:
+        """Return whether the forge's event with the id ``event`` and the time ``at_ms`` has already been handled
+        for this task.
+        """
         return (self.handled or HandledEvents()).contains_event(event, at_ms)
 
     def is_written_by(self, principal: str) -> bool:
-        """Return whether this principal may have written part of the work."""
+        """Return whether ``principal`` may have written part of the work on this task, as its current owner or as
+        an earlier author.
+        """
         return principal == self.owner or principal in (self.authors or ())
 
     @property
@@ -227,10 +238,10 @@ class BoardTask(StateValue, frozen=True):
 
     @property
     def counts_against_limit(self) -> bool:
-        """Return whether the task counts against ``TASKS_MAX``.
+        """Return whether the task counts toward ``TASKS_MAX``, the limit on a board's unfinished tasks.
 
-        A finished task does not. Nor does one that a caller of WHOOSH's routes has completed, because those callers
-        know no further step.
+        A finished task does not count. A task that a caller of WHOOSH's routes has completed does not count either,
+        because for those callers the task has no further step.
         """
         return not (self.is_finished or self.is_completed_by_caller)
 
@@ -241,12 +252,14 @@ class BoardTask(StateValue, frozen=True):
 
     @property
     def ended_claim(self) -> Attempt | None:
-        """Return the attempt that records the task's latest claim, or None if that claim has not ended."""
+        """Return the attempt record for the task's latest claim, or None if that claim has not ended."""
         return next((each for each in self.attempts or () if (each.role, each.number) == ("work", self.claims)), None)
 
     def list_blocking_dependencies(self, board: Mapping[str, BoardTask]) -> list[str]:
-        """List the dependencies that must be finished, or be in a stackable pull request, before this task can
-        begin.
+        """List the ids of the task's dependencies that still keep it from beginning.
+
+        A dependency blocks until it is finished, or is in an open pull request on which other tasks may be stacked. If
+        the stack of pull requests would be too high, all unfinished dependencies block.
         """
         unfinished = [name for name in self.after if not board[name].is_finished]
         stacks = {name: stack for name in unfinished if (stack := board[name].stack) is not None}
@@ -255,8 +268,9 @@ class BoardTask(StateValue, frozen=True):
 
     @property
     def stack(self) -> tuple[str, ...] | None:
-        """Return the unmerged tasks below this task's pull request, or None if other tasks may not begin on top of
-        it.
+        """Return the ids of the unmerged tasks on which this task's pull request builds.
+
+        Return None if other tasks may not begin on top of this task's pull request.
         """
         if not (self.pull_request and self.pull_request.stackable and self.is_delivered):
             return None

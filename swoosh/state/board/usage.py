@@ -25,10 +25,11 @@ class Usage(StateValue, frozen=True):
 
 
 class UsageTotal(StateValue, frozen=True):
-    """Sums the usage of several attempts and reviews, including what running ones have reported so far.
+    """Sums the usage of several attempts and reviews, including the usage that running attempts have reported so far.
 
-    ``attempts`` and ``duration_ms`` count those that have ended. ``without_tokens`` and ``without_cost`` say how many
-    of them did not report that figure, in which case the sum is too low. A figure that none has reported is None.
+    ``attempts`` and ``duration_ms`` cover only the attempts and reviews that have ended. ``without_tokens`` and
+    ``without_cost`` say how many of those did not report their tokens or their cost, which makes the sum too low. A
+    figure in ``usage`` is None if no attempt has reported it.
     """
 
     usage: Usage = Usage()

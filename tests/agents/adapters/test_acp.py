@@ -14,7 +14,7 @@ from cluster.agents.adapters.acp.permissions import PermissionPolicy
 from cluster.agents.adapters.acp.usage import UsageMeter
 from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.doctor import Severity, _check_chosen_agent
+from cluster.agents.local.doctor import DoctorSeverity, _check_chosen_agent
 from cluster.agents.policy.attempts.agent_requests import format_unanswered_request
 from cluster.agents.policy.runs import CommandEndCause
 from cluster.agents.runner.launcher import ProcessLauncher
@@ -317,9 +317,9 @@ async def test_a_silent_agent_is_stopped(rig):
 @pytest.mark.parametrize(
     ("trouble", "level", "words"),
     [
-        ({}, Severity.OK, "has begun a session"),
-        ({"refusal": RequestError.auth_required()}, Severity.PROBLEM, "Start `sh` yourself and log in"),
-        ({"version": 7}, Severity.PROBLEM, "it speaks version 7"),
+        ({}, DoctorSeverity.OK, "has begun a session"),
+        ({"refusal": RequestError.auth_required()}, DoctorSeverity.PROBLEM, "Start `sh` yourself and log in"),
+        ({"version": 7}, DoctorSeverity.PROBLEM, "it speaks version 7"),
     ],
 )
 async def test_the_doctor_begins_a_session_and_sends_no_prompt(rig, trouble, level, words):
@@ -370,7 +370,7 @@ def test_usage_is_counted_once_and_a_partial_report_stays_unknown():
         meter = UsageMeter(reports_each_request=reports_each_request)
         for _ in range(2):
             meter.record_update(schema.UsageUpdate(session_update="usage_update", used=110, size=1_000))
-        meter.end_turn(report, used_tools=True)
+        meter.record_turn_usage(report, used_tools=True)
         return meter.usage
 
     whole = {"inputTokens": 200, "outputTokens": 15, "thoughtTokens": 5, "cachedReadTokens": 80, "totalTokens": 220}

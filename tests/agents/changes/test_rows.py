@@ -8,7 +8,7 @@ import pytest
 from cluster.agents.changes import rendering
 from cluster.agents.changes.lines import FileDiffSource, LineEdit, map_line_number
 from cluster.agents.changes.patch import format_patch_for_pipe, format_patch_for_terminal
-from cluster.agents.changes.rendering import RenderJob, lay_out_files, render_diff_json
+from cluster.agents.changes.rendering import DiffRenderJob, build_sections_per_file, render_diff_json
 from cluster.agents.changes.rows import DiffSection, build_diff_sections, build_diff_sides
 from cluster.agents.changes.visible import escape_invisible_characters
 from cluster.agents.changes.words import find_changed_words
@@ -78,7 +78,7 @@ async def test_a_line_inside_a_long_string_is_coloured_as_a_string(tmp_path, mon
     (tmp_path / "pygments.py").write_text("raise SystemExit('a module of the project was run')")
     monkeypatch.chdir(tmp_path)
     old = b'text = """\n' + b"more\n" * 20 + b'if x is old\x1b\n"""\n'
-    job = RenderJob(
+    job = DiffRenderJob(
         [FileDiffSource("a.py", old, old.replace(b"old", b"new"), [LineEdit(21, 22, 21, 22)])], colours=True
     )
     ((_, shown),) = msgspec.json.decode(await render_diff_json(job), type=list[list[DiffSection]])
@@ -89,7 +89,7 @@ async def test_a_line_inside_a_long_string_is_coloured_as_a_string(tmp_path, mon
 def test_a_lexer_that_never_ends_leaves_the_file_plain(monkeypatch):
     monkeypatch.setattr(rendering, "FILE_SECONDS", 0.02)
     monkeypatch.setattr(rendering, "_add_syntax_styles", lambda *_: [None for each in itertools.count() if each < 0])
-    ((section,),) = lay_out_files(
-        RenderJob([FileDiffSource("a.py", b"", b"pass\n", [LineEdit(0, 0, 0, 1)])], colours=True)
+    ((section,),) = build_sections_per_file(
+        DiffRenderJob([FileDiffSource("a.py", b"", b"pass\n", [LineEdit(0, 0, 0, 1)])], colours=True)
     )
     assert section.rows[0].spans == [("pass", "")]

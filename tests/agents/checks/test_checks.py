@@ -7,7 +7,7 @@ import venv
 import pytest
 
 from cluster.agents.checks import output
-from cluster.agents.checks.output import output_file, running_output_file, store_output
+from cluster.agents.checks.output import get_check_output_path, get_running_output_path, store_check_output
 from cluster.agents.checks.result import CheckStatus
 from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import SandboxMode
@@ -68,23 +68,25 @@ async def test_a_check_that_is_stopped_leaves_no_half_written_cache(user):
 
 async def test_the_whole_output_is_kept_under_its_hash(user):
     result = await checked(user, "seq 100; exit 3", setup="printf ready")
-    kept = output_file(await user.home(), result.output).read_bytes()
+    kept = get_check_output_path(await user.home(), result.output).read_bytes()
     assert kept.startswith(b"$ printf ready\nready\n$ seq 100; exit 3\n1\n2\n") and kept.endswith(b"\n100\n")
     assert digest_file([kept]) == result.output
     assert result.text.endswith("99\n100") and "ready" not in result.text
     broken = await checked(user, "echo never", setup="echo no network; false")
     assert broken.status is CheckStatus.SETUP_FAILED
-    assert output_file(await user.home(), broken.output).read_text() == "$ echo no network; false\nno network\n"
+    assert (
+        get_check_output_path(await user.home(), broken.output).read_text() == "$ echo no network; false\nno network\n"
+    )
 
 
 async def test_many_passes_do_not_push_out_a_failure(user, monkeypatch):
     monkeypatch.setattr(output, "FILES_MAX", 2)
     home, outputs = await user.home(), []
-    part = running_output_file(home, "check")
+    part = get_running_output_path(home, "check")
     part.parent.mkdir(parents=True)
     for number in range(5):
         part.write_text(str(number))
-        outputs.append(output_file(home, store_output(home, {part: "test"}, failed=number == 0)))
+        outputs.append(get_check_output_path(home, store_check_output(home, {part: "test"}, failed=number == 0)))
     assert outputs[0].exists()
     assert sum(each.exists() for each in outputs[1:]) == 2
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, Examiner
+from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_evidence, find_attempt_findings
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
@@ -59,7 +59,7 @@ class Checker:
 
 async def examined(checker, *changes, mode=EvidenceMode.ON, acceptance=None):
     diff = ClassifiedDiff(changes, RULES)
-    results = await Examiner(checker, mode).examine(ExaminedWork("base", "work", diff, RULES, acceptance))
+    results = await SubmissionExaminer(checker, mode).examine(ExaminedWork("base", "work", diff, RULES, acceptance))
     return results if isinstance(results, ExaminationFailure) else build_evidence(BoardTask("A task"), diff, results)
 
 
@@ -115,7 +115,7 @@ async def test_work_goes_back_if_it_fails_its_base_passes_and_it_fails_again_alo
 async def test_a_base_that_has_failed_in_an_outage_does_not_excuse_later_work():
     checker = Checker(base=[FAIL, FAIL, FAIL, PASS], work=[FAIL])
     examiner, work = (
-        Examiner(checker, EvidenceMode.ON),
+        SubmissionExaminer(checker, EvidenceMode.ON),
         ExaminedWork("base", "work", ClassifiedDiff([CODE], RULES), RULES),
     )
     assert not isinstance(await examiner.examine(work), ExaminationFailure)
@@ -131,7 +131,7 @@ async def test_new_tests_that_fail_on_the_old_code_as_they_should_are_not_repeat
 
 async def test_a_base_is_checked_again_after_the_check_has_changed():
     checker = Checker()
-    examiner = Examiner(checker, EvidenceMode.ON)
+    examiner = SubmissionExaminer(checker, EvidenceMode.ON)
     for rules in (RULES, TaskRules(check="make test")):
         await examiner.examine(ExaminedWork("base", "x", ClassifiedDiff([CODE], rules), rules))
     assert checker.calls == ["base", "x"] * 2
@@ -139,7 +139,7 @@ async def test_a_base_is_checked_again_after_the_check_has_changed():
 
 async def test_workers_share_one_run_of_their_base():
     checker = Checker()
-    examiner = Examiner(checker, EvidenceMode.ON)
+    examiner = SubmissionExaminer(checker, EvidenceMode.ON)
     await asyncio.gather(
         *(examiner.examine(ExaminedWork("base", name, ClassifiedDiff([CODE], RULES), RULES)) for name in "xy")
     )

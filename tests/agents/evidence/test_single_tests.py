@@ -6,7 +6,7 @@ import pytest
 
 from cluster.agents.evidence.policy.reports import NoReport, RunnerReport, find_missing_tests
 from cluster.agents.evidence.policy.results import make_run_result
-from cluster.agents.evidence.reporting import BYTES_MAX, ReportCollector
+from cluster.agents.evidence.reporting import REPORT_BYTES_MAX, ReportCollector
 from cluster.agents.policy.ecosystems.model import KnownTestRunner
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 
@@ -36,7 +36,7 @@ def test_the_reports_of_several_runners_are_joined_and_have_no_path_of_the_works
         lambda path: path.write_text('<!DOCTYPE x [<!ENTITY a "b">]>' + JUNIT % "&a;"),
         lambda path: path.write_text('{"other": ' + "[" * 100_000),
         lambda path: path.write_bytes(b"\xff\xfe\0"),
-        lambda path: path.write_text(JUNIT + " " * BYTES_MAX),
+        lambda path: path.write_text(JUNIT + " " * REPORT_BYTES_MAX),
         lambda path: path.symlink_to(path.with_name("elsewhere")),
         os.mkfifo,
     ],

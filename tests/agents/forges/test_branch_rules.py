@@ -19,21 +19,21 @@ from tests.helpers.forge_servers.github import GitHubServer
     ],
 )
 def test_gitea_names_required_checks_by_patterns(pattern, matches):
-    assert BranchRules((pattern,), are_patterns=True).requires("CI / tests (push)") is matches
-    assert BranchRules((pattern,)).requires("CI / tests (push)") is (pattern == "CI / tests (push)")
+    assert BranchRules((pattern,), are_patterns=True).is_check_required("CI / tests (push)") is matches
+    assert BranchRules((pattern,)).is_check_required("CI / tests (push)") is (pattern == "CI / tests (push)")
 
 
 async def test_the_older_branch_protection_of_github_counts_too():
     """Source: `branch-with-protection` in github/rest-api-description, and `RefUpdateRule` in its GraphQL schema."""
     server = GitHubServer()
     server.require("main", ["tests"], signed=True, is_ruleset=False)
-    assert await server.client("grace").branch_rules("main") == BranchRules(("tests",), requires_signatures=True)
+    assert await server.client("grace").read_branch_rules("main") == BranchRules(("tests",), requires_signatures=True)
 
 
 async def test_a_token_that_may_not_read_the_rules_gets_one_message():
     server = GitHubServer()
     server.hides_rules = True
-    rules = await server.client().branch_rules("main")
+    rules = await server.client().read_branch_rules("main")
     assert (rules.required_checks, rules.forbidden.unread) == ((), UnreadableRules.ALL)
     assert rules.forbidden.message == (
         "GitHub at forge.example does not let the token read the rules of main, so every check counts and no signature "
@@ -45,7 +45,7 @@ async def test_a_private_repository_on_the_free_plan_has_no_rules_and_marks_draf
     """Source of GitHub's refusal of a draft: https://github.com/SWE-agent/SWE-agent/issues/179"""
     server = GitHubServer()
     server.has_free_plan, forge = True, server.client()
-    assert await forge.branch_rules("main") == BranchRules()
+    assert await forge.read_branch_rules("main") == BranchRules()
     server.commit("ada", "work")
     pull = await forge.open_pull("work", "main", "Title", "", is_draft=True)
     assert (pull.is_draft, pull.title) == (True, "[Draft] Title")

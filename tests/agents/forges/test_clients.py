@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cluster.agents.forges.address import derive_forge_address
-from cluster.agents.forges.base import RIGHTS_SECONDS
+from cluster.agents.forges.base import WRITE_ACCESS_CACHE_SECONDS
 from cluster.agents.forges.interface import ForgeError
 from cluster.agents.forges.policy import job_logs
 from cluster.agents.forges.policy.items import ForgeCheckState, MayFail
@@ -61,12 +61,12 @@ async def test_a_fork_with_the_same_branch_is_not_ours(make):
 async def test_rights_are_remembered_for_a_while(make):
     server = make()
     forge = server.client()
-    assert await forge.has_rights("grace")
+    assert await forge.has_write_access("grace")
     server.writers.remove("grace")
     server.requests.clear()
-    assert await forge.has_rights("grace") and not server.requests
-    server.clock.advance(RIGHTS_SECONDS)
-    assert not await forge.has_rights("grace")
+    assert await forge.has_write_access("grace") and not server.requests
+    server.clock.advance(WRITE_ACCESS_CACHE_SECONDS)
+    assert not await forge.has_write_access("grace")
 
 
 @both
@@ -92,8 +92,10 @@ async def test_jobs_have_the_end_of_their_log(make):
     states = [ForgeCheckState.PENDING, ForgeCheckState.PASSED, ForgeCheckState.STOPPED, ForgeCheckState.FAILED]
     assert [each.state for each in checks] == states
     end = await forge.read_check_log(checks[-1])
-    assert len(end) <= job_logs.LOG_CHARS
-    assert set(end.split("\n")[:-1]) == {job_logs.GAP, "A line that fills the log"} and end.endswith("\n3 tests failed")
+    assert len(end) <= job_logs.LOG_EXCERPT_CHARS_MAX
+    assert set(end.split("\n")[:-1]) == {job_logs.OMISSION_MARK, "A line that fills the log"} and end.endswith(
+        "\n3 tests failed"
+    )
 
 
 async def test_a_log_at_github_ends_with_its_error_and_is_fetched_without_the_token():
@@ -129,7 +131,7 @@ async def test_an_app_at_github_knows_itself_and_no_other_app():
     forge = server.client("swoosh[bot]")
     found = await forge.repository()
     assert (found.user, found.may_push) == ("swoosh[bot]", True)
-    assert [await forge.has_rights(name) for name in ("swoosh[bot]", "other[bot]")] == [True, False]
+    assert [await forge.has_write_access(name) for name in ("swoosh[bot]", "other[bot]")] == [True, False]
 
 
 async def test_github_without_an_answer_about_edits_releases_nothing():

@@ -44,7 +44,7 @@ async def test_the_repository_and_who_has_rights_there(place):
     assert found.addresses[:2] == (place.remote, place.url)
     assert not (await place.client("eve").repository()).may_push
     for asking in (forge, place.client("ada")):
-        rights = [await asking.has_rights(name) for name in ("ada", "grace", "eve", "nobody", "ghost")]
+        rights = [await asking.has_write_access(name) for name in ("ada", "grace", "eve", "nobody", "ghost")]
         assert rights == [True, True, False, False, False]
 
     with pytest.raises(Forbidden, match="Give the token"):
@@ -190,12 +190,15 @@ async def test_a_draft_becomes_ready_and_a_draft_again(place):
 async def test_the_rules_of_a_branch(place):
     forge, base = place.client(), "release/1"
     place.commit("ada", base, "a.txt")
-    assert await forge.branch_rules(base) == await forge.branch_rules("missing") == BranchRules()
+    assert await forge.read_branch_rules(base) == await forge.read_branch_rules("missing") == BranchRules()
     place.require(base, ["tests"], signed=True)
-    rules, of_writer = await forge.branch_rules(base), await place.client("grace").branch_rules(base)
+    rules, of_writer = await forge.read_branch_rules(base), await place.client("grace").read_branch_rules(base)
     assert rules.requires_signatures and not rules.forbidden
     for each in (rules, of_writer):
-        assert (each.requires("tests"), each.requires("lint")) == (place.kind is not ForgeKind.GITLAB, False)
+        assert (each.is_check_required("tests"), each.is_check_required("lint")) == (
+            place.kind is not ForgeKind.GITLAB,
+            False,
+        )
     if place.kind is ForgeKind.GITHUB:
         assert of_writer == rules
     else:

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.agents.forges.policy.job_logs import (
-    GAP,
-    LOG_CHARS,
+    LOG_EXCERPT_CHARS_MAX,
+    OMISSION_MARK,
     excerpt_log,
     extract_failed_script,
     extract_failed_steps,
@@ -66,9 +66,11 @@ def test_of_a_job_at_gitlab_the_script_and_the_result_are_kept():
 def test_an_error_in_the_middle_of_a_long_step_is_found(error):
     passing = [f"ok  example.org/atlas/errors{number}  0.01s" for number in range(3_000)]
     step = extract_failed_steps("\n".join([*passing, error, "    its details", *passing, "exit status 1"]))
-    assert len(step) <= LOG_CHARS
+    assert len(step) <= LOG_EXCERPT_CHARS_MAX
     part = excerpt_log(step, 2_000)
-    assert f"\n{error}\n    its details\n" in part and part.endswith("\nexit status 1") and part.count(GAP) == 2
+    assert (
+        f"\n{error}\n    its details\n" in part and part.endswith("\nexit status 1") and part.count(OMISSION_MARK) == 2
+    )
 
 
 @given(st.lists(st.sampled_from(["", "ok", "FAILED one", "x" * 900, "error: " + "y" * 90])), st.integers(1_100, 3_000))

@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
-from cluster.agents.credentials import CREDENTIALS, ForgeCredentials, GitLogin
-from cluster.agents.forges.discovery import GitRemote, check_rights, connect_to_forge, find_remote
+from cluster.agents.credentials import FORGE_CREDENTIALS, ForgeCredentials, GitLogin
+from cluster.agents.forges.discovery import GitRemote, check_token_rights, connect_to_forge, find_forge_remote
 from cluster.agents.forges.interface import Forbidden
 from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.forges.ssh_aliases import find_forge_behind_alias
@@ -39,7 +39,7 @@ CLOCK = SystemClock()
 def programs(monkeypatch, tmp_path):
     """A process that holds nothing yet, and a folder on its PATH whose `gh` and `glab` have no login."""
     for name in ForgeCredentials.__slots__:
-        monkeypatch.setattr(CREDENTIALS, name, getattr(ForgeCredentials(), name))
+        monkeypatch.setattr(FORGE_CREDENTIALS, name, getattr(ForgeCredentials(), name))
     monkeypatch.setattr(system, "forbid_memory_dumps", lambda: None)
     for name in (*TOKEN_VARIABLES, "GH_HOST", "GITLAB_HOST", "GL_HOST", "GITLAB_URI", "GITEA_HOST", "FORGEJO_HOST"):
         monkeypatch.delenv(name, raising=False)
@@ -208,7 +208,9 @@ async def test_an_enterprise_host_is_recognized_and_the_rights_are_checked(user,
         async def rights_of(person):
             monkeypatch.setenv(variable, server.tokens[person])
             remote = GitRemote(user.top / ".git", "origin")
-            return await check_rights(await connect_to_forge(remote, None, None, TokenFinder(None, CLOCK), USER, CLOCK))
+            return await check_token_rights(
+                await connect_to_forge(remote, None, None, TokenFinder(None, CLOCK), USER, CLOCK)
+            )
 
         assert (await rights_of("ada")).user == "ada"
         with pytest.raises(Forbidden, match=f"{variable} belongs to eve"):
@@ -218,7 +220,7 @@ async def test_an_enterprise_host_is_recognized_and_the_rights_are_checked(user,
 
 async def test_the_remote_is_the_shared_one_or_that_of_the_base_or_origin(user):
     async def found(shared=""):
-        return (await find_remote(user.top / ".git", shared, "main")).name
+        return (await find_forge_remote(user.top / ".git", shared, "main")).name
 
     with pytest.raises(GitError, match="has no remote"):
         await found()
@@ -255,13 +257,13 @@ async def test_git_gets_the_token_only_if_it_has_no_credentials(user, monkeypatc
 
 def test_git_gives_the_token_to_its_host_alone_and_stores_it_nowhere(user):
     user.sh("git config --global credential.helper store")
-    CREDENTIALS.logins[user.top / ".git"] = GitLogin("https://git.example/team/atlas.git", "oauth2", TOKEN)
+    FORGE_CREDENTIALS.logins[user.top / ".git"] = GitLogin("https://git.example/team/atlas.git", "oauth2", TOKEN)
     assert (
-        CREDENTIALS.git_login_options(user.top, "commit")
-        == CREDENTIALS.git_login_options(user.folder, "push")
+        FORGE_CREDENTIALS.build_git_login_options(user.top, "commit")
+        == FORGE_CREDENTIALS.build_git_login_options(user.folder, "push")
         == ((), {})
     )
-    options, variables = CREDENTIALS.git_login_options(user.top, "push")
+    options, variables = FORGE_CREDENTIALS.build_git_login_options(user.top, "push")
 
     def credential(action, text):
         environment = os.environ | variables | {"GIT_TERMINAL_PROMPT": "0", "GIT_ASKPASS": ""}

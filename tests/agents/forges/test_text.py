@@ -8,10 +8,10 @@ from hypothesis import strategies as st
 
 from cluster.agents.forges.policy.comments import (
     CommentCommand,
-    add_marker,
+    add_comment_marker,
     format_forge_user,
-    parse_command,
-    parse_marker,
+    parse_comment_command,
+    parse_comment_marker,
 )
 from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.policy.inert_text import (
@@ -77,8 +77,8 @@ def test_ordinary_text_stays_as_it_is(text):
 def test_nothing_is_left_to_act_on(text):
     assert not ACTS.search(sanitize_for_forge(text))
     assert (
-        parse_marker(comment(sanitize_for_forge(text))) is None
-        and parse_command(comment(sanitize_for_forge(text))) is None
+        parse_comment_marker(comment(sanitize_for_forge(text))) is None
+        and parse_comment_command(comment(sanitize_for_forge(text))) is None
     )
 
 
@@ -103,9 +103,9 @@ def test_a_quotation_and_a_block_of_code_cannot_be_left():
 
 
 def test_only_a_marker_at_the_start_counts():
-    own = add_marker("question 1.2", "Which?")
-    assert parse_marker(comment(own)) == "question 1.2"
-    assert parse_marker(comment(f"> {own}\nThat one")) is None
+    own = add_comment_marker("question 1.2", "Which?")
+    assert parse_comment_marker(comment(own)) == "question 1.2"
+    assert parse_comment_marker(comment(f"> {own}\nThat one")) is None
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_only_a_marker_at_the_start_counts():
     ],
 )
 def test_a_command_begins_its_comment(text, command):
-    assert parse_command(comment(text)) == command
+    assert parse_comment_command(comment(text)) == command
 
 
 def test_any_login_gives_a_name_that_the_log_accepts():

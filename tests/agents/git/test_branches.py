@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.git.branches import Branches, task_branch_patterns
-from cluster.agents.git.command import GitError, author_variables, git
+from cluster.agents.git.command import GitError, build_author_variables, git
 from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import find_home
 from cluster.agents.local.project import read_repository_address
@@ -34,7 +34,7 @@ class Story:
         """A commit with this text, which no branch has yet."""
         tree = await git(self._where, "rev-parse", f"{self.base}^{{tree}}")
         return await git(
-            self._where, "commit-tree", tree, "-p", after or self.base, "-m", text, **author_variables("ada")
+            self._where, "commit-tree", tree, "-p", after or self.base, "-m", text, **build_author_variables("ada")
         )
 
     async def earlier(self) -> EarlierWork | None:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git.command import TIMEOUT_SECONDS, GitError, author_variables, git
+from cluster.agents.git.command import TIMEOUT_SECONDS_BY_COMMAND, GitError, build_author_variables, git
 from tests.helpers.gits import Repository
 
 
@@ -65,22 +65,24 @@ async def test_a_program_that_a_hook_leaves_running_keeps_nobody_waiting(tmp_pat
     atlas = Repository(tmp_path / "atlas")
     atlas.hook("sleep 300 & echo $! > left; printf 'caf\\303\\251 %s' \"$(locale charmap)\" >&2; exit 1")
     with pytest.raises(GitError, match="café UTF-8"):
-        await git(atlas.path, "commit", "--allow-empty", "-m", "x", **author_variables("ada"))
+        await git(atlas.path, "commit", "--allow-empty", "-m", "x", **build_author_variables("ada"))
     os.kill(int((atlas.path / "left").read_text()), signal.SIGKILL)
 
 
 async def test_a_hook_that_hangs_is_stopped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(TIMEOUT_SECONDS, "commit", 0.2)
+    monkeypatch.setitem(TIMEOUT_SECONDS_BY_COMMAND, "commit", 0.2)
     atlas = Repository(tmp_path / "atlas")
     atlas.hook("exec sleep 300")
     with pytest.raises(GitError, match="git commit was stopped"):
-        await git(atlas.path, "commit", "--allow-empty", "-m", "x", **author_variables("ada"))
+        await git(atlas.path, "commit", "--allow-empty", "-m", "x", **build_author_variables("ada"))
 
 
 async def test_a_cancelled_command_stops_its_hooks(tmp_path: Path) -> None:
     atlas = Repository(tmp_path / "atlas")
     atlas.hook("trap 'touch told; exit 1' TERM\ntouch begun\nwhile :; do sleep 0.02; done")
-    committing = asyncio.ensure_future(git(atlas.path, "commit", "--allow-empty", "-m", "x", **author_variables("ada")))
+    committing = asyncio.ensure_future(
+        git(atlas.path, "commit", "--allow-empty", "-m", "x", **build_author_variables("ada"))
+    )
     await appears(atlas.path / "begun")
     committing.cancel()
     await appears(atlas.path / "told")

@@ -9,7 +9,7 @@ from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
 from cluster.agents.home import find_home
 from cluster.agents.local.dry_run import preview_plan_changes
-from cluster.agents.local.plan_checkout import PlanCheckout
+from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import POLL_INTERVAL_SECONDS, RETRY_DELAY_SECONDS, PlanSync
 from cluster.agents.policy.views.needs import BoardNeeds
 from cluster.agents.policy.views.source import BoardViewSource
@@ -40,7 +40,7 @@ class Run:
     async def start(self, base=None, path=None, **how):
         home = await find_home(self.repository.path)
         home.folder.mkdir(exist_ok=True)
-        self.plans = await PlanSync.read(await PlanCheckout.from_home(home), [path or self.file], base, self.clock)
+        self.plans = await PlanSync.read(await GitPlanFiles.from_home(home), [path or self.file], base, self.clock)
         await self.plans.start(self.board, self.said.append, **how)
 
     async def look(self, seconds=POLL_INTERVAL_SECONDS):
@@ -104,7 +104,7 @@ def save_during_the_next_read(monkeypatch):
         path.write_text(f"{PLAN}- [ ] Otter\n")
         return half_saved
 
-    monkeypatch.setattr(PlanCheckout, "read", read_while_an_editor_saves)
+    monkeypatch.setattr(GitPlanFiles, "read", read_while_an_editor_saves)
 
 
 async def test_a_plan_that_changes_while_the_start_reads_it_is_read_again(run, monkeypatch):

@@ -13,7 +13,7 @@ from cluster.agents.mcp.install import (
     MCP_CLIENTS_BY_NAME,
     REPOSITORY_INSTRUCTIONS,
     InstallFileChange,
-    plan_file_changes,
+    plan_mcp_install_changes,
 )
 from tests.helpers.gits import Repository
 from tests.helpers.terminal import swoosh
@@ -30,13 +30,13 @@ def write(found: list[InstallFileChange]) -> None:
 
 @pytest.mark.parametrize("name", MCP_CLIENTS_BY_NAME)
 def test_each_agent_gets_its_files_once(tmp_path: Path, name: str) -> None:
-    found = list(plan_file_changes(tmp_path, name, "swoosh"))
+    found = list(plan_mcp_install_changes(tmp_path, name, "swoosh"))
     write(found)
     assert [str(change.path.relative_to(tmp_path)) for change in found] == [
         MCP_CLIENTS_BY_NAME[name].file,
         MCP_CLIENTS_BY_NAME[name].instructions,
     ]
-    assert list(plan_file_changes(tmp_path, name, "swoosh")) == []
+    assert list(plan_mcp_install_changes(tmp_path, name, "swoosh")) == []
     text = found[0].path.read_text()
     document: dict[str, Any] = tomllib.loads(text) if name == "codex" else json.loads(text)
     server = document[MCP_CLIENTS_BY_NAME[name].servers]["swoosh"]
@@ -59,14 +59,14 @@ def test_each_agent_gets_its_files_once(tmp_path: Path, name: str) -> None:
 )
 def test_a_json_file_keeps_its_order_and_form(tmp_path: Path, before: str, after: str) -> None:
     (tmp_path / ".mcp.json").write_text(before)
-    assert next(plan_file_changes(tmp_path, "claude", "swoosh")).text == after.replace("SERVER", SERVER)
+    assert next(plan_mcp_install_changes(tmp_path, "claude", "swoosh")).text == after.replace("SERVER", SERVER)
 
 
 def test_a_toml_file_gets_one_more_table(tmp_path: Path) -> None:
     (tmp_path / ".codex").mkdir()
     path, before = tmp_path / ".codex" / "config.toml", '# mine\nmodel = "x"\n[mcp_servers.other]\ncommand = "y"\n'
     path.write_text(before)
-    text = next(plan_file_changes(tmp_path, "codex", "swoosh")).text
+    text = next(plan_mcp_install_changes(tmp_path, "codex", "swoosh")).text
     assert text is not None and text.startswith(before + "\n[mcp_servers.swoosh]\n")
     assert tomllib.loads(text)["mcp_servers"]["swoosh"]["env_vars"] == [
         "SWOOSH_TASK_ID",
@@ -89,7 +89,7 @@ def test_what_cannot_be_merged_is_left_to_its_owner(tmp_path: Path, name: str, t
     path = tmp_path / MCP_CLIENTS_BY_NAME[name].file
     path.parent.mkdir(exist_ok=True)
     path.write_text(text)
-    change = next(plan_file_changes(tmp_path, name, "swoosh"))
+    change = next(plan_mcp_install_changes(tmp_path, name, "swoosh"))
     assert change.text is None and "swoosh" in change.added
 
 
@@ -99,7 +99,7 @@ def test_lines_end_as_those_of_the_file(tmp_path: Path, name: str, held: str) ->
     for file, text in ((agent.file, held), (agent.instructions, "Be kind.\r\n")):
         (tmp_path / file).parent.mkdir(exist_ok=True)
         (tmp_path / file).write_bytes(text.encode())
-    for change in plan_file_changes(tmp_path, name, "swoosh"):
+    for change in plan_mcp_install_changes(tmp_path, name, "swoosh"):
         assert change.text and change.text.count("\n") == change.text.count("\r\n") > 3
 
 
@@ -116,6 +116,6 @@ def test_a_file_that_is_a_link_stays_one(tmp_path: Path, monkeypatch: pytest.Mon
 
 def test_instructions_are_added_below_those_of_the_project(tmp_path: Path) -> None:
     (tmp_path / "CLAUDE.md").write_text("Be kind.\n")
-    assert [change.text for change in plan_file_changes(tmp_path, "claude", "swoosh")][
+    assert [change.text for change in plan_mcp_install_changes(tmp_path, "claude", "swoosh")][
         1
     ] == f"Be kind.\n\n{REPOSITORY_INSTRUCTIONS}"

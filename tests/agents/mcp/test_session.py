@@ -12,7 +12,7 @@ import pytest
 
 from chaos.workload import steer
 from cluster.agents.evidence.checker import GitEvidenceChecker
-from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import find_home
@@ -50,7 +50,7 @@ class Team:
     async def tools(self, signer: str) -> McpTools:
         client, clock = await self._stack.enter_async_context(sdk(self.world, signer, SystemEntropy())), SystemClock()
         repository = GitRepository(WorkspaceFactory(await find_home(self.repository.path), clock, SandboxMode.OFF))
-        examiner = Examiner(GitEvidenceChecker(repository._workspaces, 60), EvidenceMode.OFF)
+        examiner = SubmissionExaminer(GitEvidenceChecker(repository._workspaces, 60), EvidenceMode.OFF)
         connection = AgentConnection(client, PROJECT, clock, LEASE_SECONDS)
         session = McpAgentSession(AgentIdentity(signer, signer), connection, repository, examiner)
         self.sessions[signer] = session
@@ -222,7 +222,7 @@ async def test_merged_work_is_not_kept_again_when_the_agent_leaves(team: Team) -
     (folder_in(await alice.claim()) / "parser.py").write_text("parse = eval\n")
     await alice.done("Written")
     team.repository.git("branch", "swoosh/merged", "swoosh/tasks/parser")
-    await Branches(team.repository.path).delete_merged(["parser"], "swoosh/merged")
+    await Branches(team.repository.path).delete_merged_task_branches(["parser"], "swoosh/merged")
     await team.sessions["alice"].leave()
     assert team.repository.git("branch", "--list", "swoosh/*") == "swoosh/merged"
 

@@ -12,7 +12,7 @@ from cluster.agents.merge_queue.policy import decision
 from cluster.agents.merge_queue.policy.decision import MergeCandidate
 from cluster.agents.policy.merging.check_results import RecordedCheckResults
 from swoosh.merkle import MerkleMap
-from swoosh.regions.board.checks import CheckedSubmission, CheckReport, with_check
+from swoosh.regions.board.checks import CheckedSubmission, CheckReport, add_finished_check
 from swoosh.state import BoardTask, MergeQueue, TaskRules, Tasks
 
 COMMIT = "c" * 40
@@ -57,7 +57,7 @@ class Play:
                 case decision.MergeBatch(size, _):
                     self.merged += [each.task for each in row[:size]]
                     assert tree(self.merged) in self.passed
-                case decision.BlameFirst():
+                case decision.BlameFirstCandidate():
                     self.blamed.append(row[0].task)
                 case decision.TargetBroken():
                     break
@@ -73,7 +73,7 @@ class Play:
         submissions = tuple(CheckedSubmission(name, COMMIT) for name in names)
         outcome = "passed" if has_passed else "failed"
         report = CheckReport(purpose, tree(files), outcome, "test", "", submissions, machine=self.machine)
-        self.board = with_check(self.board, report, 0)
+        self.board = add_finished_check(self.board, report, 0)
 
 
 def without(*bad):

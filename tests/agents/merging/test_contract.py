@@ -172,9 +172,9 @@ async def test_only_the_merged_branches_of_a_task_are_forgotten(world, repositor
 async def test_an_amended_commit_is_a_former_one(world, repository):
     old, new = (change(world, world.first, {name: "text\n"}) for name in "ab")
     world.point("main", old)
-    assert await repository.former_commits("main") == set()
+    assert await repository.find_former_commits("main") == set()
     world.point("main", new)
-    assert await repository.former_commits("main") == {old}
+    assert await repository.find_former_commits("main") == {old}
 
 
 async def test_history_follows_first_parents_and_can_be_narrowed(world, repository):

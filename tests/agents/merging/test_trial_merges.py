@@ -16,7 +16,7 @@ AS_MERGER = "git -c user.email=swoosh@swoosh.invalid"
 
 @pytest.fixture(params=["without a checkout", "old git"])
 def any_git(request, monkeypatch):
-    answer = Git.run_test
+    answer = Git.run_yes_no_command
 
     async def old(git, *words):
         if "merge-tree" in words:
@@ -24,7 +24,7 @@ def any_git(request, monkeypatch):
         return await answer(git, *words)
 
     if request.param == "old git":
-        monkeypatch.setattr(Git, "run_test", old)
+        monkeypatch.setattr(Git, "run_yes_no_command", old)
 
 
 async def test_changelogs_are_merged_and_the_users_files_stay(tmp_path, monkeypatch, any_git):
@@ -137,9 +137,9 @@ async def test_only_merged_branches_are_forgotten(user, shared):
 
 async def test_former_commits_follow_the_reflog(user):
     repository, first = await repository_of(user), user.sh("git rev-parse main")
-    assert await repository.former_commits("main") == set()
+    assert await repository.find_former_commits("main") == set()
     user.sh("git commit -q --amend -m Other")
-    assert await repository.former_commits("main") == {first}
+    assert await repository.find_former_commits("main") == {first}
 
 
 async def test_a_commit_is_missing_only_if_the_remote_says_so(user):

@@ -13,7 +13,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from cluster.agents.actions.verdicts import COMMENTS_ONLY_REASON
 from cluster.agents.adapters.events import MessageEvent
-from cluster.agents.checks.output import output_file
+from cluster.agents.checks.output import get_check_output_path
 from cluster.agents.home import Home, Membership
 from cluster.agents.page import checks, node_reads
 from cluster.agents.page.address import load_or_create_token, page_token_path, read_stored_port, store_port
@@ -329,7 +329,7 @@ async def test_the_output_of_a_check_is_scrubbed_and_limited(site):
         return answer.status, await answer.json()
 
     assert (await get(output))[0] == 404 and (await get("../key"))[0] == 400
-    (file := output_file(site.home, output)).parent.mkdir()
+    (file := get_check_output_path(site.home, output)).parent.mkdir()
     file.write_text(
         f"$ make\n\x1b[31m{SECRET}\x1b[0m {load_or_create_token(site.home)}\n" + f"{'.' * 999}\n" * 600 + "FAILED\n"
     )

@@ -7,7 +7,7 @@ from cluster.agents.policy.commits.delivery_trailer import parse_delivery_traile
 from cluster.agents.policy.commits.model import SigningSettings
 from cluster.agents.policy.tasks.unmerged_dependencies import list_unmerged_dependencies
 from cluster.agents.pull_requests.policy import delivery
-from cluster.agents.pull_requests.policy.branch import BranchCommit, CommitOrigin, PullBranch
+from cluster.agents.pull_requests.policy.branch import BranchCommit, PullBranch, PullCommitOrigin
 from cluster.agents.pull_requests.policy.delivery import (
     CommitSigningMode,
     DependencyConflict,
@@ -87,12 +87,12 @@ def test_a_new_trailer_replaces_the_old_one_and_joins_the_others():
 
 
 COMMITS = {
-    "dependency": (CommitOrigin.DELIVERED, SubmissionReference.from_commit("other", OTHER)),
-    "ours": (CommitOrigin.DELIVERED, SubmissionReference.from_commit("task", OLD)),
-    "pushed": (CommitOrigin.DELIVERED, SubmissionReference.from_commit("task", NEW)),
-    NEW: (CommitOrigin.AGENTS,),
-    "theirs": (CommitOrigin.PEOPLES,),
-    "update": (CommitOrigin.PLAIN_MERGE,),
+    "dependency": (PullCommitOrigin.DELIVERED, SubmissionReference.from_commit("other", OTHER)),
+    "ours": (PullCommitOrigin.DELIVERED, SubmissionReference.from_commit("task", OLD)),
+    "pushed": (PullCommitOrigin.DELIVERED, SubmissionReference.from_commit("task", NEW)),
+    NEW: (PullCommitOrigin.AGENTS,),
+    "theirs": (PullCommitOrigin.PEOPLES,),
+    "update": (PullCommitOrigin.PLAIN_MERGE,),
 }
 
 

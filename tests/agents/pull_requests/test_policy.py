@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from cluster.agents.forges.policy.branch_rules import BranchRules
-from cluster.agents.forges.policy.comments import add_marker
+from cluster.agents.forges.policy.comments import add_comment_marker
 from cluster.agents.forges.policy.items import (
     ForgeCheck,
     ForgeCheckState,
@@ -26,7 +26,7 @@ from cluster.agents.pull_requests.policy.checks import BaselineChecks, classify_
 from cluster.agents.pull_requests.policy.decision import (
     ClosePull,
     DeclineTask,
-    PostComment,
+    PostPullComment,
     PullSnapshot,
     RecordDelivery,
     ReopenTask,
@@ -91,7 +91,7 @@ def kind_of(action):
         (says("LGTM"), False),
         (says("/swoosh"), False),
         (says("> /swoosh add a test\n\nI agree"), False),
-        (says(add_marker("submission", "/swoosh done")), False),
+        (says(add_comment_marker("submission", "/swoosh done")), False),
         (replace(CHANGES, kind=ReviewKind.APPROVED), False),
         (replace(CHANGES, kind=ReviewKind.COMMENTED, text=""), False),
         (replace(LINE, is_resolved=True), False),
@@ -180,7 +180,7 @@ def test_a_stuck_task_says_so_once_and_is_retried_by_a_command():
     stuck = task("STUCK", reasons=("the tests fail",))
     notice = decide_pull_action(stuck, RULE, request())
     assert "the tests fail" in notice.text
-    posted = says(add_marker(notice.marker, notice.text), "bot")
+    posted = says(add_comment_marker(notice.marker, notice.text), "bot")
     assert decide_pull_action(stuck, RULE, request(posted)) is None
     assert decide_pull_action(stuck, RULE, request(replace(posted, by="eve"))) == notice
     retry = decide_pull_action(stuck, RULE, request(posted, says("/swoosh retry with a table", at_ms=2)))
@@ -190,7 +190,7 @@ def test_a_stuck_task_says_so_once_and_is_retried_by_a_command():
 
 def test_only_a_command_after_the_question_answers_it():
     asking = task("STUCK", wait=QUESTION)
-    shown = says(add_marker(*description.build_stuck_notice(asking)), "bot", 5)
+    shown = says(add_comment_marker(*description.build_stuck_notice(asking)), "bot", 5)
     assert kind_of(decide_pull_action(asking, RULE, request(says("/swoosh add a test"), shown))) == "message"
     answer = decide_pull_action(asking, RULE, request(shown, says("/swoosh Tabs", at_ms=6)))
     assert (kind_of(answer), answer.said.text) == ("answer", "Tabs")
@@ -239,8 +239,8 @@ def test_reopening_is_a_retry_if_its_author_has_rights():
 def test_the_request_of_a_dropped_task_gets_a_comment_and_is_closed():
     dropped = task("DROPPED", note="Not needed")
     notice = decide_pull_action(dropped, RULE, request())
-    assert isinstance(notice, PostComment)
-    posted = says(add_marker(notice.marker, notice.text), "bot")
+    assert isinstance(notice, PostPullComment)
+    posted = says(add_comment_marker(notice.marker, notice.text), "bot")
     assert decide_pull_action(dropped, RULE, request(posted)) == ClosePull()
     for since in (dropped, task("OPEN")):  # a retry in between is no reason to wait for a person
         assert decide_pull_action(since, RULE, request(posted, CLOSING, state="closed")) == RecordDelivery(

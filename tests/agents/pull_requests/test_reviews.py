@@ -5,7 +5,13 @@ from dataclasses import replace
 import pytest
 
 from cluster.agents.forges.github_style import extract_quoted_lines
-from cluster.agents.forges.policy.items import ForgeComment, ForgeConversation, ForgeReviews, RangeStart, ReviewComment
+from cluster.agents.forges.policy.items import (
+    CommentRangeStart,
+    ForgeComment,
+    ForgeConversation,
+    ForgeReviews,
+    ReviewComment,
+)
 from cluster.agents.pull_requests.policy.feedback import PullDiscussion, collect_new_remarks
 from swoosh import limits
 from swoosh.state import BoardTask, HandledEvents
@@ -116,5 +122,5 @@ def test_a_range_has_the_code_of_its_side():
         "one\nzwei\nthree",
         "one\ntwo",
     )
-    (remark,) = said(replace(LINE, start=RangeStart(9, removed=True)))
+    (remark,) = said(replace(LINE, start=CommentRangeStart(9, removed=True)))
     assert 'on the lines from old line 9 to new line 12 of "parser.py"' in remark.text

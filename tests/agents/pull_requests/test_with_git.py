@@ -128,7 +128,7 @@ async def test_work_from_before_the_rule_is_redone_without_what_the_base_lacks(t
 
     board, repository = team.board("op"), GitMergeRepository(team.home, team.clock)
     resetter = TargetResetter(team.home, repository, *await board.read_with_queue())
-    await resetter.carry_out(await resetter.plan("main", drop=False), board)
+    await resetter.carry_out_reset(await resetter.plan("main", drop=False), board)
     await team.help()
     assert ((await team.task("early")).state, team.forge.tip(DEFAULT_TARGET_BRANCH)) == ("OPEN", team.forge.tip("main"))
 
@@ -321,7 +321,7 @@ async def test_commits_are_signed_if_the_forge_requires_it_or_the_user_asks(team
 @pytest.mark.extended
 @pytest.mark.parametrize("program", ["exit 1", "exec sleep 600"])
 async def test_work_waits_while_the_signing_program_fails_or_asks(team, tmp_path, monkeypatch, program):
-    monkeypatch.setattr(pull_request_commits, "SIGNING_SECONDS", 2.0)
+    monkeypatch.setattr(pull_request_commits, "SIGNING_TIMEOUT_SECONDS", 2.0)
     (tmp_path / "gpg").write_text(f"#!/bin/sh\n{program}\n")
     (tmp_path / "gpg").chmod(0o755)
     team.git("config", "gpg.program", str(tmp_path / "gpg"))

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from chaos.workload.receipts import KEYS, NAMES, message, receipt
 from cluster.agents.receipts.audit import MERGER_EMAIL, AuditedHistory, AuditRequirements, audit_history
 from cluster.agents.receipts.format import RawCommit
-from cluster.agents.receipts.trust import parse_trust
+from cluster.agents.receipts.trust import parse_trusted_keys
 
 BASE, WORK, TREE, OTHER = (digit * 40 for digit in "1234")
 GOOD = receipt("parser", WORK, TREE)
@@ -29,7 +29,7 @@ def merge(content=GOOD, *, tree=TREE, parents=(BASE, WORK), signer="helper"):
 def audited(*commits, trust=(ADMIN,), cut=(), **demands):
     """The audit of these commits, newest first."""
     history = AuditedHistory([commits[0].id], {each.id: each for each in commits}, cut)
-    return audit_history(history, parse_trust(trust), AuditRequirements(**demands))
+    return audit_history(history, parse_trusted_keys(trust), AuditRequirements(**demands))
 
 
 def faults(*commits, **options):

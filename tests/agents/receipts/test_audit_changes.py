@@ -10,7 +10,7 @@ from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import Git
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
 from cluster.agents.receipts.change_format import sign_change_receipt
-from cluster.agents.receipts.history import read_history
+from cluster.agents.receipts.history import read_audited_history
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.receipts.text import format_audit
 from tests.helpers.audits import audited
@@ -30,7 +30,9 @@ async def tasks(user):
     work = {"one": {"code": LINES.replace("20\n", "20\nnew\n")}, "two": {"other": "text\n"}}
     tasks = write_merges(user.top, {"code": LINES}, work)
     user.sh("git reset -q --hard; git tag start")
-    await ReceiptStore(user.top).add_merges([each.merged for each in tasks.values()], KEYS["helper"].sign_statement)
+    await ReceiptStore(user.top).add_receipts_for_merges(
+        [each.merged for each in tasks.values()], KEYS["helper"].sign_statement
+    )
     return tasks
 
 
@@ -75,7 +77,7 @@ async def test_a_rebased_submission_of_several_commits_counts_only_as_a_whole(us
     base, work, tree = user.sh("git rev-parse main work work^{tree}").split()
     text = message(receipt("one", work, tree), tree, [base, work])
     merge = await Git(user.top)("commit-tree", tree, "-p", base, "-p", work, send=text)
-    await ReceiptStore(user.top).add_merges([merge], KEYS["helper"].sign_statement)
+    await ReceiptStore(user.top).add_receipts_for_merges([merge], KEYS["helper"].sign_statement)
     user.sh(f"git switch -q main; touch mine; {COMMIT} Mine; git rebase -q main {merge}")
     found = await audited(user, "main..HEAD", strict=True)
     assert found.ok and [len(each.commits) for each in found.changes] == [2]
@@ -121,7 +123,7 @@ async def test_what_cannot_be_verified_fails_only_a_strict_audit(user, tasks):
 async def test_only_a_trusted_signature_gives_a_change_a_receipt(user, tasks, named, code):
     commit_as(user, tasks, "touch other", "one")
     changes = await compute_fingerprints(Git(user.top), [user.sh("git rev-parse HEAD~ HEAD").split()])
-    merge = (await read_history(user.top, ["swoosh/merged"])).commits[tasks["one"].merged]
+    merge = (await read_audited_history(user.top, ["swoosh/merged"])).commits[tasks["one"].merged]
     wrong = sign_change_receipt(merge, changes, (identity(named, "admin", None),), KEYS["stranger"].sign_statement)
     await ReceiptStore(user.top).add([wrong, wrong[:-9], b""])
     assert codes(await audited(user)) == [code]

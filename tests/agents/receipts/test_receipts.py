@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from chaos.workload.receipts import KEYS, approval, identity, receipt
 from cluster.agents.policy.rules import APPROVALS_LOWERED_REASON
-from cluster.agents.receipts.audit import MERGER_EMAIL, filter_by_agent
-from cluster.agents.receipts.evidence import append_evidence
+from cluster.agents.receipts.audit import MERGER_EMAIL, filter_audit_by_agent
+from cluster.agents.receipts.evidence import append_evidence_trailer
 from cluster.agents.receipts.format import ReceiptIdentity, append_receipt, parse_commit
 from cluster.agents.receipts.text import format_audit
 from cluster.agents.receipts.writing import build_receipt_evidence, mask_secrets
@@ -146,7 +146,7 @@ def test_the_approvals_of_a_carried_change_are_those_of_its_submission():
 def test_findings_are_signed_and_shown_before_the_merges():
     findings = Finding("denied_commands", ("TOKEN=hunter2 make",)), Finding("tests_lost", ("fixes #1\n", *"abc"), 2)
     task = BoardTask("Parse", findings=findings, runs=(EvidenceRun("submission", "passed", 7),))
-    text = append_evidence("Merge\n\nTask: parser", build_receipt_evidence(task))
+    text = append_evidence_trailer("Merge\n\nTask: parser", build_receipt_evidence(task))
     signed = append_receipt(text, GOOD, TREE, [BASE, WORK], KEYS["helper"].sign_statement)
     found = audited(commit(signed, TREE, (BASE, WORK)))
     assert found.ok and "#1" not in signed
@@ -240,8 +240,11 @@ def test_other_commits_are_listed_and_those_of_a_submission_are_not():
     assert [each.origin for each in found.others] == ["commit", "commit", "base_merge", "task_merge", "merge"]
     assert faults(*commits, strict=True) == ["no_receipt"] * 5
     for agent, counts in {"ada": (1, 0), "bo": (1, 1), "cy-laptop": (0, 1), "helper": (0, 0)}.items():
-        assert (len(filter_by_agent(found, agent).merges), len(filter_by_agent(found, agent).others)) == counts
-    assert filter_by_agent(found, KEYS["ada"].principal).merges == found.merges
+        assert (
+            len(filter_audit_by_agent(found, agent).merges),
+            len(filter_audit_by_agent(found, agent).others),
+        ) == counts
+    assert filter_audit_by_agent(found, KEYS["ada"].principal).merges == found.merges
 
 
 @pytest.mark.parametrize(

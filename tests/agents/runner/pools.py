@@ -34,7 +34,7 @@ class Taker(PoolAgent):
     reads = 0
 
     def list_candidate_tasks(self, board):
-        return self.pool.shared.get_offers(board).claimable_tasks
+        return self.pool.shared.get_available_work(board).claimable_tasks
 
     async def attempt_task(self, task, board):
         self.got = task

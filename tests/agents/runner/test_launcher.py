@@ -140,7 +140,7 @@ async def test_what_opencode_writes_into_its_settings_is_taken_out_again(workspa
 
 
 async def test_only_the_newest_transcripts_are_kept(workspace, tmp_path, monkeypatch):
-    monkeypatch.setattr(files, "TRANSCRIPT_BYTES_KEPT", 6 * 4096)
+    monkeypatch.setattr(files, "TRANSCRIPTS_TOTAL_BYTES_MAX", 6 * 4096)
     logs = tmp_path / "logs"
     for name in "abcde":
         await prepare(workspace, sh("true"), job(log_name=name)).run()

@@ -9,7 +9,7 @@ import pytest
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.registry import KNOWN_AGENT_NAMES, create_adapter
 from cluster.agents.interfaces import RepositoryError, SandboxMode
-from cluster.agents.local.readiness import check_agents
+from cluster.agents.local.readiness import check_agent_readiness
 from cluster.agents.policy.attempts.permissions import format_denial_warnings, is_untrusted_task
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.agents.runner.run_budget import RunBudget
@@ -204,7 +204,7 @@ async def test_any_command_is_not_allowed_without_a_sandbox_by_accident(programs
 async def test_the_user_is_told_who_pays(user, workspace, monkeypatch, spec, variable, files, payer):
     monkeypatch.setenv(variable, KEY)
     write(user.home_folder, files)
-    (line,) = await check_agents([create_adapter(spec)], user.top, SandboxMode.OFF, SystemClock())
+    (line,) = await check_agent_readiness([create_adapter(spec)], user.top, SandboxMode.OFF, SystemClock())
     assert f"paid for by {payer}" in line and KEY not in line
     assert (f"{variable}={KEY}" in (await given(launcher(user, spec), workspace))[0]) == ("declined" not in line)
 
@@ -212,7 +212,7 @@ async def test_the_user_is_told_who_pays(user, workspace, monkeypatch, spec, var
 @needs("bwrap")
 async def test_an_agent_whose_own_sandbox_does_not_start_is_refused_with_ways_that_work(user, programs):
     async def check(spec, mode):
-        return await check_agents([create_adapter(spec)], user.top, mode, SystemClock())
+        return await check_agent_readiness([create_adapter(spec)], user.top, mode, SystemClock())
 
     is_outside = f"test $(readlink /proc/self/ns/pid) = '{os.readlink('/proc/self/ns/pid')}'"
     script(programs / "codex", f"{is_outside} || {{ echo 'bwrap: No permissions to create a namespace'; exit 1; }}")

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from chaos.workload import merges
 from cluster.agents.git.command import GitError
 from cluster.agents.home import find_home
-from cluster.agents.take.destination import CheckoutUnfinished, DestinationBranch, restore_checkout
+from cluster.agents.take.destination import CheckoutUnfinished, DestinationBranch, restore_interrupted_checkout
 from cluster.agents.take.taker import TakeOptions
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import TaskRules
@@ -219,7 +219,7 @@ async def test_what_the_user_has_edited_after_a_killed_run_is_not_restored(user,
     with pytest.raises(CheckoutUnfinished):
         await night.take()
     user.sh("rm .git/index.lock .git/info/attributes; echo mine | tee CHANGELOG.md > parts/1/t1")
-    assert await restore_checkout(await user.home())
+    assert await restore_interrupted_checkout(await user.home())
     assert user.sh("cat CHANGELOG.md parts/*/*") == "mine\nmine"
 
 

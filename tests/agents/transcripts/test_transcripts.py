@@ -119,7 +119,7 @@ def test_a_long_transcript_keeps_its_prompt_and_its_end(tmp_path, monkeypatch):
 
 
 def test_both_files_are_deleted_together(tmp_path, monkeypatch):
-    monkeypatch.setattr(files, "TRANSCRIPT_BYTES_KEPT", 10_000)
+    monkeypatch.setattr(files, "TRANSCRIPTS_TOTAL_BYTES_MAX", 10_000)
     for changed, name in enumerate(("old.1", "new.1")):
         output = write(tmp_path, name, MessageEvent("Done."))
         for path in (output, files.get_entries_path(output)):

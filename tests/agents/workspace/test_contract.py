@@ -271,7 +271,7 @@ async def test_what_an_agent_writes_after_its_submission_is_the_newer_work(world
     workspace, first = await attempt(world, repository, {"new": "half\n"})
     submission = await repository.gate(ADA, "t", first, "Title", RULES)
     await repository.publish("t", first, submission, owner=True)
-    workspace.note_submission(first, submission.commit)
+    workspace.record_published_submission(first, submission.commit)
     assert await workspace.save() == first
     world.write(workspace, "new", "whole\n")
     if end == "crashes":

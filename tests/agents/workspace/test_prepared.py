@@ -80,7 +80,7 @@ async def test_workspaces_that_start_together_run_the_setup_once(user):
 
 
 async def test_the_setup_runs_again_only_for_other_inputs(user, monkeypatch):
-    monkeypatch.setattr(prepared, "CACHED_RESULTS_MAX", 2)
+    monkeypatch.setattr(prepared, "CACHED_SETUP_RESULTS_MAX", 2)
     for change, count in [
         ("true", 1),
         ("echo more >>parser.py", 1),

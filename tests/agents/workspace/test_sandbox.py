@@ -176,7 +176,7 @@ async def test_the_command_keeps_the_agents_name_reserved(user):
     name = names.reserve_name(user.folder, "ada")
     process = await started(await user.open(PROTECT), "echo ready; sleep 300", pass_fds=[name.lock])
     os.close(name.lock)
-    assert names.try_lock_name(user.folder, "ada") is None
+    assert names.try_lock_agent_name(user.folder, "ada") is None
     os.killpg(process.pid, signal.SIGTERM)
     await process.communicate()
 

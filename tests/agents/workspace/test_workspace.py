@@ -90,7 +90,7 @@ async def test_the_post_checkout_hook_runs_for_agents_and_not_for_checks(user):
     workspace = await user.open()
     assert inside(workspace, "cat told") == f"{workspace.base} 1"
     assert not (await workspace.save()).changed
-    check = await (await user.workspaces()).open_clean("check", "main", RULES)
+    check = await (await user.workspaces()).create_clean_workspace("check", "main", RULES)
     await check.checkout(check.base)
     assert not (check.folder / "told").exists()
 
@@ -148,7 +148,7 @@ async def test_included_files_do_not_follow_a_link_out_of_the_workspace(user):
     outside = user.folder / "outside"
     user.sh(f"mkdir {outside}; git switch -qc linked; ln -s {outside} conf; {COMMIT} link; git switch -q main")
     user.sh("mkdir conf; echo x > conf/key; echo key | tee .gitignore > .worktreeinclude")
-    await (await user.workspaces()).open_clean("check", "linked", RULES)
+    await (await user.workspaces()).create_clean_workspace("check", "linked", RULES)
     assert list(outside.iterdir()) == []
 
 
@@ -239,7 +239,7 @@ async def test_workspaces_in_the_checkout_are_ignored(user):
 
 async def test_a_clean_workspace_can_be_used_again_and_exports_its_commits(user):
     user.sh(f"echo cache > .gitignore; {COMMIT} ignore")
-    check = await (await user.workspaces()).open_clean("check", "main", TaskRules(setup="echo x > cache"))
+    check = await (await user.workspaces()).create_clean_workspace("check", "main", TaskRules(setup="echo x > cache"))
     made = inside(check, f"git switch -q main; echo x > new; {COMMIT} new; echo y > readme; > junk; git rev-parse HEAD")
     await check.export_commit(made, "refs/swoosh/made")
     await check.checkout(check.base)
@@ -248,10 +248,10 @@ async def test_a_clean_workspace_can_be_used_again_and_exports_its_commits(user)
 
 
 async def test_the_next_check_removes_the_workspace_of_a_killed_one_only(user):
-    live, killed = [await (await user.workspaces()).open_clean("check", "main", RULES) for _ in range(2)]
+    live, killed = [await (await user.workspaces()).create_clean_workspace("check", "main", RULES) for _ in range(2)]
     (killed.folder / "junk").touch()
     killed.held.close()
-    again = await (await user.workspaces()).open_clean("check", "main", RULES)
+    again = await (await user.workspaces()).create_clean_workspace("check", "main", RULES)
     assert again.folder == killed.folder and not (again.folder / "junk").exists()
     assert (live.folder / "readme").exists()
 
@@ -289,7 +289,7 @@ async def test_swoosh_signs_with_the_agents_key_wherever_the_agent_goes(user, mo
         assert await signs_as(folder, monkeypatch) == [ours, agent.principal]
     assert await signs_as(user.top, monkeypatch, "--cluster", "ours") == [ours, agent.principal]
 
-    check = await (await user.workspaces()).open_clean("check", "main", RULES)
+    check = await (await user.workspaces()).create_clean_workspace("check", "main", RULES)
     monkeypatch.setenv("SWOOSH_FOLDER", str(check.folder))
     assert await signs_as(user.top, monkeypatch) == [ours, "None"]
     with pytest.raises(PermissionError, match="a workspace without a key"):

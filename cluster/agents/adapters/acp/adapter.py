@@ -1,4 +1,6 @@
-"""`--agent 'acp COMMAND'`: starts the command word for word, and speaks the Agent Client Protocol with it."""
+"""Implements `--agent 'acp COMMAND'`: it starts the command exactly as given, and speaks the Agent Client Protocol
+with that program.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +18,8 @@ from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
 from cluster.agents.policy.text import to_short_line
 from swoosh.state import AttemptRole
 
-SCRIPTED = "--scripted"
-"""Marks the program of `swoosh dev --sample`, which uses no model and no account."""
+SCRIPTED_AGENT_FLAG = "--scripted"
+"""Marks an ACP command as the scripted agent of `swoosh dev --sample`, which uses no model and no account."""
 _PERMISSION_NOTES_BY_ROLE = {
     AttemptRole.WORK: "Other commands than {} may have to wait for a person's permission, "
     "perhaps for hours. Use your tools for reading and editing files where they are enough.",
@@ -35,7 +37,7 @@ class AcpAdapter:
     """
 
     def __init__(self, words: Sequence[str], agents: Mapping[str, type[CodingAgent]]) -> None:
-        self._allows_commands, self._is_scripted = ALLOW_COMMANDS_FLAG in words[:1], SCRIPTED in words[:1]
+        self._allows_commands, self._is_scripted = ALLOW_COMMANDS_FLAG in words[:1], SCRIPTED_AGENT_FLAG in words[:1]
         words = words[self._allows_commands or self._is_scripted :]
         if not words or words[0].startswith("-"):
             raise ValueError(
@@ -50,14 +52,17 @@ class AcpAdapter:
         self.known = agents[self.name](self.words[0]) if self.name in agents else None
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
-        """Return ``ANY`` if all commands are allowed.
+        """Return ``ShellAccess.ANY`` if the user's flag or the ``offered`` access allows all shell commands.
 
-        Otherwise return ``UNKNOWN``, because access depends on the agent and on the person who answers its requests.
+        Otherwise return ``UNKNOWN``, because access then depends on the agent and on the person who answers its
+        permission requests.
         """
         return ShellAccess.ANY if self._allows_commands or offered is ShellAccess.ANY else ShellAccess.UNKNOWN
 
     def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
-        """Use the command as it was given. A known agent gets its usual variables, and may write to its usual
+        """Build the invocation from the ACP command exactly as the user gave it.
+
+        An agent for which SWOOSH has its own adapter also gets that adapter's environment variables and writable
         folders.
         """
         usual = (
@@ -74,7 +79,10 @@ class AcpAdapter:
         return replace(usual, words=self.words, note=note)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount | None:
-        """Return the account that pays for the model. It can be detected only for a known agent."""
+        """Return the account that pays for the model, or None for the scripted sample agent.
+
+        The account can be identified only if SWOOSH has its own adapter for the agent.
+        """
         if self._is_scripted:
             return None
         return self.known.detect_account(checkout) if self.known else BillingAccount()

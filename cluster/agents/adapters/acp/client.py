@@ -56,9 +56,11 @@ class TurnState:
 
 
 class AcpClient:
-    """Handles an agent's updates and requests. The SDK calls its public methods.
+    """Handles the updates and requests that an agent sends over the Agent Client Protocol.
 
-    ``is_gemini`` means that the title of a shell call is its command.
+    The protocol's SDK calls the public methods.
+
+    ``is_gemini`` says that the agent is Gemini CLI, which puts the command of a shell call into the call's title.
     """
 
     def __init__(self, context: ConversationContext, *, allows_commands: bool, is_gemini: bool) -> None:
@@ -79,7 +81,9 @@ class AcpClient:
         self._plans = 0
 
     async def session_update(self, session_id: str, update: object, **_: Any) -> None:
-        """Turn an update into events."""
+        """Convert a session update from the agent, such as a text chunk or a tool call, into transcript events or
+        usage.
+        """
         match update:
             case schema.AgentMessageChunk() | schema.AgentThoughtChunk():
                 self._handle_text_chunk(update)
@@ -100,9 +104,10 @@ class AcpClient:
     async def request_permission(
         self, session_id: str, tool_call: schema.ToolCallUpdate, options: list[schema.PermissionOption], **_: Any
     ) -> schema.RequestPermissionResponse:
-        """Grant permission once if no person needs to be asked.
+        """Answer the agent's request for permission to make a tool call.
 
-        Otherwise ask a person for a worker, and deny a reviewer.
+        Allow the call once if the permission policy allows it. Otherwise ask a person if the agent is a worker, and
+        deny the call if the agent is a reviewer.
         """
         turn = self.turn
         if turn.is_cancelled:
@@ -145,7 +150,10 @@ class AcpClient:
         return schema.AcceptElicitationResponse(action="accept", content=values)
 
     async def create_terminal(self, **_: Any) -> None:
-        """Refuse. The SDK's default would answer as if a command had been started."""
+        """Refuse the agent's request to create a terminal.
+
+        The SDK's default implementation would respond as if a command had been started.
+        """
         raise RequestError.method_not_found("terminal/create")
 
     def _handle_text_chunk(self, chunk: schema.AgentMessageChunk | schema.AgentThoughtChunk) -> None:

@@ -36,7 +36,7 @@ agent.
 TOOL_CALL_WAIT_SECONDS = 30.0
 """Limits how long a person's message waits for a running tool call to end."""
 EXIT_GRACE_SECONDS = 2.0
-"""The program has this long to exit by itself after the last turn."""
+"""Limits how long the agent's program may take to exit by itself after its last turn."""
 _NUDGES_MAX, _ERROR_CHARS = 3, 400
 _CAUSES_BY_ERROR_CODE = {-32000: AttemptCause.LOGIN, -32003: AttemptCause.LIMIT, -32004: AttemptCause.OUTAGE}
 _STOP_REASON_MESSAGES = {
@@ -55,7 +55,10 @@ logging.getLogger("acp").setLevel(logging.CRITICAL)
 
 
 class AcpConversation(Conversation):
-    """Exchanges ACP messages with the program ``name``. ``known`` is that program's own adapter, if SWOOSH has one."""
+    """Exchanges Agent Client Protocol messages with the program ``name`` during one run.
+
+    ``known`` is SWOOSH's dedicated adapter for that program, if there is such an adapter.
+    """
 
     def __init__(self, name: str, known: CodingAgent | None, *, allows_commands: bool) -> None:
         self._known, self._allows_commands = known, allows_commands
@@ -111,7 +114,7 @@ class AcpConversation(Conversation):
 
     def handle_exit(self) -> None:
         """End the stream of incoming messages, because the program has exited."""
-        self._transport.end_incoming()
+        self._transport.end_incoming_messages()
 
     def send_message(self, text: str) -> bool:
         """Queue a person's message for the agent. Return False unless the agent is working."""
@@ -121,7 +124,7 @@ class AcpConversation(Conversation):
 
     @property
     def unread_messages(self) -> list[str]:
-        """Return the messages that were not sent because the run failed."""
+        """Return the messages from people that were queued for the agent but never sent, because the run failed."""
         return self._messages
 
     @property
@@ -130,7 +133,10 @@ class AcpConversation(Conversation):
         return self._client.requests.current_request if self._client else None
 
     def answer_request(self, number: int, answer: str) -> str | None:
-        """Pass a person's answer to the pending request."""
+        """Pass a person's answer to the agent's pending request ``number``.
+
+        Return the answer's text or label, or None if the answer does not fit the pending request.
+        """
         return self._client.requests.answer_request(number, answer) if self._client else None
 
     @property
@@ -232,7 +238,7 @@ class AcpConversation(Conversation):
             reason = "cancelled"  # some agents report the cancellation as an error
         finally:
             await cancel_and_wait([answer])
-            client.meter.end_turn(self._turn_usage, used_tools=turn.used_tools)
+            client.meter.record_turn_usage(self._turn_usage, used_tools=turn.used_tools)
         return reason, turn.is_cancelled and reason in ("cancelled", "end_turn")
 
     def _capture_turn_usage(self, event: StreamEvent) -> None:
@@ -245,9 +251,9 @@ class AcpConversation(Conversation):
 
 
 def _convert_request_error(error: RequestError, now_ms: int) -> ErrorEvent:
-    """Convert an agent's error response to an ``Error`` event.
+    """Convert an agent's error response to an ``ErrorEvent``.
 
-    Some agents use the service's HTTP status as the error code.
+    Some agents use the HTTP status of the model's service as the error code.
     """
     message = f"{error} {json.dumps(error.data, ensure_ascii=False)}" if error.data else str(error)
     code = error.code if type(error.code) is int else 0

@@ -21,7 +21,7 @@ from swoosh.state import AttemptRole
 
 class _HandshakeOnlyConversation(AcpConversation):
     async def _run_turns(self, agent: acp.Agent, client: AcpClient, session: str, context: ConversationContext) -> None:
-        """Send no prompt."""
+        """Do nothing, because this conversation only tests the handshake and must send no prompt."""
 
 
 async def diagnose_handshake(adapter: AcpAdapter, clock: Clock) -> str | None:
@@ -56,5 +56,5 @@ async def diagnose_handshake(adapter: AcpAdapter, clock: Clock) -> str | None:
                 stdin=pipes,
                 is_hopeless=lambda: conversation.should_stop(now_ms()),
             )
-        run = conversation.build_result(ended, output.raw_tail(), now_ms())
+        run = conversation.build_result(ended, output.read_raw_tail(), now_ms())
     return run.unavailable.message if run.unavailable else None

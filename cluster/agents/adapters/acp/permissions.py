@@ -1,8 +1,8 @@
-"""Decides which of an agent's permission requests are granted without asking a person.
+"""Decides which of an ACP agent's permission requests are granted without asking a person.
 
-It grants what the other adapters allow too: reading and editing in the workspace, the check, the project's tools, and
-commands that only read the workspace. This saves questions, but is no defence against an agent: one that may edit the
-tests and run the check can run anything. The sandbox is what limits it.
+It grants the same actions as the other adapters: reading and editing in the workspace, the project's check, the
+project's tools, and commands that only read the workspace. This spares people questions, but is no defence against an
+agent, because an agent that may edit the tests and run the check can run anything. Only the sandbox limits the agent.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ _READ_ONLY_COMMANDS = (
     *(("git", "diff"), ("git", "log"), ("git", "show"), ("git", "status")),
 )
 _COMMAND_CHARS_MAX = 10_000
-"""Longer commands are not parsed, because splitting a command into words takes quadratic time."""
+"""Limits the length of a command that is parsed, because splitting a command into words takes quadratic time."""
 _COMMAND_SEPARATOR_PATTERN = re.compile(r"&&|\|\||[;|]")
 _SHELL_SYNTAX_PATTERN = re.compile(r"[$`\\<>&(){}#\n\r]|(?<![\w^])~")
 """Matches the characters that make a shell do more than pass arguments to a program."""
 _SENSITIVE_NAME_PATTERN = re.compile(r"\.git|\.env(?:\..*)?")
-"""Matches the names of files for which agents deliberately ask permission."""
+"""Matches the names of sensitive files (``.git`` and ``.env`` files), for which agents deliberately ask permission."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,9 +40,9 @@ class PermissionPolicy:
     tools: tuple[str, ...] = ()
 
     def is_allowed(self, call: AcpToolCall, command: str | None) -> bool:
-        """Return whether the call is allowed without asking a person.
+        """Return whether the agent may make the tool call without asking a person.
 
-        ``command`` is the command that it runs, if known.
+        ``command`` is the shell command that the call runs, if that is known.
         """
         if not all(map(self._is_allowed_path, call.paths)):
             return False

@@ -1,4 +1,7 @@
-"""Queues the requests that an agent is waiting on. It may make several at once, but a person sees one at a time."""
+"""Queues an agent's questions and permission requests.
+
+An agent may make several requests at once, but a person sees only one request at a time.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +47,11 @@ class AgentRequestQueue:
         )
 
     def answer_request(self, number: int, answer: str) -> str | None:
-        """Answer the oldest request. Return the answer's text or label, or None if it does not fit that request."""
+        """Answer the oldest unanswered request, which must have the given ``number``.
+
+        Return the answer's text or the label of the chosen option. Return None if the number or the answer does not fit
+        that request.
+        """
         request = self.current_request
         if request is None or request.number != number:
             return None

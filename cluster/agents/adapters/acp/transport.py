@@ -1,4 +1,6 @@
-"""Carries the SDK's messages over the pipes of a process that SWOOSH starts and supervises itself."""
+"""Carries the messages of the Agent Client Protocol's SDK over the pipes of a process that SWOOSH starts and
+supervises itself.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +9,14 @@ import json
 from contextlib import suppress
 from typing import Any
 
-from cluster.agents.process import Pipes
+from cluster.agents.process import CommandPipes
 
 
 class PipeTransport:
     """Implements the SDK's ``Transport`` over pipes. Lines that are not JSON-RPC messages are only logged."""
 
     def __init__(self) -> None:
-        self.pipes = Pipes(self._enqueue_message)
+        self.pipes = CommandPipes(self._enqueue_message)
         self._incoming: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
 
     async def send(self, message: dict[str, Any]) -> None:
@@ -29,7 +31,7 @@ class PipeTransport:
         """Close the program's input."""
         self.pipes.close()
 
-    def end_incoming(self) -> None:
+    def end_incoming_messages(self) -> None:
         """Signal that no more messages will arrive."""
         self._incoming.put_nowait(None)
 

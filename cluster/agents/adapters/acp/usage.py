@@ -1,4 +1,7 @@
-"""Adds up what an agent reports about its usage. The protocol's messages for that are drafts, and agents differ."""
+"""Adds up the tokens and cost that an ACP agent reports.
+
+The protocol's usage messages are still drafts, and agents fill them in differently.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +11,15 @@ from typing import Any
 from acp import schema
 from msgspec.structs import replace
 
-from cluster.agents.adapters.structured import add_usages, dollars_to_micros, sum_counts
+from cluster.agents.adapters.structured import add_usages, dollars_to_micros, sum_valid_counts
 from swoosh.state import Usage
 
 
 class UsageMeter:
-    """Adds up the usage of one session.
+    """Adds up the tokens and cost of one ACP session.
 
-    With ``reports_each_request``, the agent reports the size of its context once after each request to the model. That
-    size is what the request used, and it counts as input until the turn's own report replaces it.
+    ``reports_each_request`` says that the agent reports the size of its context once after each request to the model.
+    Each such size is counted as input tokens, until the usage report at the end of the turn replaces those estimates.
     """
 
     def __init__(self, *, reports_each_request: bool) -> None:
@@ -46,12 +49,14 @@ class UsageMeter:
         if self._reports_each_request:
             self._running = add_usages(self._running, Usage(input_tokens=update.used))
 
-    def end_turn(self, report: object, *, used_tools: bool) -> None:
-        """Record the ``usage`` field of the response to a prompt.
+    def record_turn_usage(self, report: object, *, used_tools: bool) -> None:
+        """Add the usage of a finished turn to the total.
 
-        A turn with tool calls makes several requests. If its report is no larger than the context, it covers only the
-        last request, as OpenCode's does. Such a report is ignored, because an unknown figure is better than one that is
-        far too low.
+        ``report`` is the ``usage`` field of the agent's response to the prompt.
+
+        A turn with tool calls makes several requests to the model. If such a turn reports no more input tokens than the
+        context holds, the report covers only the last request, as OpenCode's does. That report is ignored, because an
+        unknown figure is better than a figure that is far too low.
         """
         turn = _parse_token_report(report) if isinstance(report, dict) else Usage()
         is_whole = turn.tokens and not (used_tools and (turn.input_tokens or 0) <= self._context_tokens)
@@ -64,7 +69,7 @@ def _parse_token_report(report: Mapping[str, Any]) -> Usage:
     The total takes precedence, because some agents leave cached tokens out of the input, or thinking out of the output.
     """
     both, read, written, thought, cached = (
-        sum_counts(report.get(f"{kind}Tokens")) for kind in ("total", "input", "output", "thought", "cachedRead")
+        sum_valid_counts(report.get(f"{kind}Tokens")) for kind in ("total", "input", "output", "thought", "cachedRead")
     )
     if both is None:
         return Usage(read, written, cached)

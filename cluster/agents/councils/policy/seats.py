@@ -1,30 +1,35 @@
-"""Decides which seat of a council on the board an agent claims.
+"""Decides which seat an agent claims in a council that works on the task board.
 
-A member keeps its seat until a replacement is there, so the others work on while it is absent.
+An absent member keeps its seat until a replacement claims it, so the other members can keep working.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from swoosh.board_council import Attendance, BoardCouncil, Seat
+from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance
 
 PRESENT_SECONDS, RENEW_SECONDS = 180, 60
 """For how long a member's report that it is present holds, and after what time it is repeated."""
-PATIENCE_SECONDS = 60.0
-"""How long a replacement waits for an absent member. After an outage of the cluster, all members look absent."""
+ABSENT_MEMBER_WAIT_SECONDS = 60.0
+"""Sets how long a replacement waits before it claims an absent member's seat.
+
+The wait is needed because all members look absent after an outage of the cluster.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Seated:
-    """The agent has this role, or has claimed it and awaits the election."""
+    """Says that the agent holds the council seat for ``role``, or has claimed that seat and awaits the election."""
 
     role: str
 
 
 @dataclass(frozen=True, slots=True)
 class ClaimSeat:
-    """The agent proposes this step, once the decision has stood for ``patience_seconds``."""
+    """Tells the agent to claim a council seat by proposing ``transition``, once this decision has stayed the same
+    for ``patience_seconds``.
+    """
 
     transition: str
     inputs: dict[str, str]
@@ -33,7 +38,7 @@ class ClaimSeat:
 
 @dataclass(frozen=True, slots=True)
 class Standby:
-    """The agent can claim no seat now, for this reason."""
+    """Says that the agent cannot claim a council seat now, and gives the ``reason``."""
 
     reason: str
 
@@ -41,7 +46,12 @@ class Standby:
 def choose_seat(
     council: BoardCouncil, principal: str, agent: str, role: str | None = None
 ) -> Seated | ClaimSeat | Standby:
-    """Decide what an agent does that wants ``role``, or any role. Open roles come first, and of those the required."""
+    """Decide whether an agent has a council seat, claims a seat, or stands by.
+
+    The agent wants ``role``, or any role if that is None.
+
+    Vacant seats are preferred to those of absent members, and required roles to optional roles.
+    """
     if own := next((seat for seat in council.seats if seat.principal == principal), None):
         return Seated(own.role)
     if council.is_held:
@@ -53,8 +63,8 @@ def choose_seat(
         return Standby(
             f"the council has no role {role}; its roles are {', '.join(seat.role for seat in council.seats)}"
         )
-    for seat in sorted(wanted, key=lambda seat: seat.attendance is not Attendance.OPEN):
-        if (seat.role, principal) not in council.removed and (claim := _claim(council, seat, agent)):
+    for seat in sorted(wanted, key=lambda seat: seat.attendance is not SeatAttendance.OPEN):
+        if (seat.role, principal) not in council.removed and (claim := _build_seat_claim(council, seat, agent)):
             return claim
     if role is None:
         return Standby("no role of the council is open to it; it takes the seat of a member that leaves")
@@ -63,10 +73,10 @@ def choose_seat(
     return Standby(f"the role {role} is not open; it takes the seat if that member leaves")
 
 
-def _claim(council: BoardCouncil, seat: Seat, agent: str) -> ClaimSeat | None:
-    inputs, is_open = {"role": seat.role, "agent": agent}, seat.attendance is Attendance.OPEN
+def _build_seat_claim(council: BoardCouncil, seat: CouncilSeat, agent: str) -> ClaimSeat | None:
+    inputs, is_open = {"role": seat.role, "agent": agent}, seat.attendance is SeatAttendance.OPEN
     if not council.is_elected:
         return ClaimSeat("COUNCIL_ROLE_CLAIMED", inputs) if is_open else None
-    if council.is_formed and (is_open or seat.attendance is Attendance.ABSENT):
-        return ClaimSeat("COUNCIL_SEAT_CLAIMED", inputs, 0.0 if is_open else PATIENCE_SECONDS)
+    if council.is_formed and (is_open or seat.attendance is SeatAttendance.ABSENT):
+        return ClaimSeat("COUNCIL_SEAT_CLAIMED", inputs, 0.0 if is_open else ABSENT_MEMBER_WAIT_SECONDS)
     return None

@@ -1,6 +1,7 @@
-"""Turns a submission's diff and test results into findings.
+"""Turns a submission's diff and test results into findings for its reviewer.
 
-A finding claims only what a run has shown. An unknown result gives no finding, or one that says that it is unknown.
+A finding claims only what a test run has shown. A run with an unknown result gives either no finding, or a finding
+which says that the result is unknown.
 """
 
 from __future__ import annotations
@@ -21,8 +22,8 @@ from cluster.agents.policy.submissions.findings import (
 )
 from swoosh.state import BoardTask, Finding, FindingKind, RunKind, RunOutcome
 
-SLOW_SECONDS = 300.0
-NOT_RUN = RunResult(RunOutcome.NOT_RUN)
+SLOW_CHECK_SECONDS = 300.0
+NOT_RUN_RESULT = RunResult(RunOutcome.NOT_RUN)
 RunResults = Mapping[RunKind, RunResult]
 
 
@@ -32,11 +33,15 @@ class EvidenceMode(StrEnum):
     OFF = "off"
     ON = "on"
     FULL = "full"
-    """Old and new files are combined even if the check takes longer than ``SLOW_SECONDS``."""
+    """Runs the check on combinations of old and new files even if the check takes longer than
+    ``SLOW_CHECK_SECONDS``.
+    """
 
 
 def find_attempt_findings(reply: str, denied: Sequence[str], ignored: Iterable[str]) -> Iterator[Finding]:
-    """Yield the findings from an agent's last message, its denied commands, and its source files that git ignores."""
+    """Yield the findings about an agent's attempt: source files that git ignores, items that the agent's last
+    message calls unverified, and commands that it was denied.
+    """
     counted = (command if times == 1 else f"{command} ({times} times)" for command, times in Counter(denied).items())
     yield from build_finding_if_any(FindingKind.IGNORED_SOURCES, ignored)
     yield from build_finding_if_any(FindingKind.UNVERIFIED, parse_unverified_items(reply))
@@ -46,7 +51,10 @@ def find_attempt_findings(reply: str, denied: Sequence[str], ignored: Iterable[s
 def build_evidence(
     task: BoardTask, diff: ClassifiedDiff, results: RunResults, others: Iterable[Finding] = ()
 ) -> SubmissionEvidence:
-    """Return all findings and runs of a submission. Omit a finding from the diff if a run has settled the matter."""
+    """Build the findings and the list of test runs that are recorded with a submission.
+
+    Omit a finding that was derived from the diff alone if a test run gives a more definite result on the same question.
+    """
     runs = _RunComparison(diff, results)
     findings = {each.kind: each for each in (*diff.findings(task), *runs.findings(), *others)}
     if FindingKind.CHECK_WEAKENED in findings:
@@ -68,17 +76,17 @@ class _RunComparison:
         self.old_tests = self._get_result(RunKind.OLD_TESTS)
 
     def _get_result(self, kind: RunKind) -> RunResult:
-        return self._results.get(kind, NOT_RUN)
+        return self._results.get(kind, NOT_RUN_RESULT)
 
     def findings(self) -> Iterator[Finding]:
         base, submission = self._base, self._submission
-        yield from self._acceptance_findings()
+        yield from self._derive_acceptance_findings()
         if not submission.passed:
             if RunKind.SUBMISSION in self._results:
                 yield build_finding(FindingKind.CHECK_UNKNOWN, self._explain_unknown_result())
             return
         yield from (by_names := list(self._compare_test_names()))
-        yield from self._old_test_findings()
+        yield from self._derive_old_test_findings()
         old_settings = self._get_result(RunKind.OLD_SETTINGS)
         if base.passed and (old_settings.outcome is RunOutcome.FAILED or (old_settings.failed and by_names)):
             yield build_finding(FindingKind.CHECK_WEAKENED, self._diff.settings)
@@ -93,8 +101,8 @@ class _RunComparison:
 
     def _explain_unknown_result(self) -> list[str]:
         if not self._submission.failed:
-            return _first_output_line(self._submission)
-        return ["the check also fails without the work"] if self._base.failed else _first_output_line(self._base)
+            return _list_first_output_line(self._submission)
+        return ["the check also fails without the work"] if self._base.failed else _list_first_output_line(self._base)
 
     def _compare_test_names(self) -> Iterator[Finding]:
         before, after = self._base.tests, self._submission.report
@@ -109,7 +117,7 @@ class _RunComparison:
                 FindingKind.REPORT_MISSING if after is NoReport.MISSING else FindingKind.REPORT_UNREADABLE
             )
 
-    def _old_test_findings(self) -> Iterator[Finding]:
+    def _derive_old_test_findings(self) -> Iterator[Finding]:
         """Yield the findings from running the old tests on the new code.
 
         That run may also fail only because the new tests are missing, for example if the check requires a certain
@@ -136,13 +144,13 @@ class _RunComparison:
         )
         return without_work.outcome is RunOutcome.PASSED and not is_noticed
 
-    def _acceptance_findings(self) -> Iterator[Finding]:
+    def _derive_acceptance_findings(self) -> Iterator[Finding]:
         after = self._results.get(RunKind.ACCEPTANCE_AFTER)
         if after and not after.passed:
-            yield build_finding(FindingKind.ACCEPTANCE_UNKNOWN, _first_output_line(after))
+            yield build_finding(FindingKind.ACCEPTANCE_UNKNOWN, _list_first_output_line(after))
         elif self._get_result(RunKind.ACCEPTANCE_BEFORE).passed:
             yield build_finding(FindingKind.ACCEPTANCE_PROVES_NOTHING)
 
 
-def _first_output_line(result: RunResult) -> list[str]:
+def _list_first_output_line(result: RunResult) -> list[str]:
     return [result.output.partition("\n")[0].removesuffix(":")]

@@ -15,42 +15,48 @@ from cluster.agents.policy.submissions.findings import build_finding_if_any
 from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, FileChange, deletes_test_file
 from swoosh.state import BoardTask, Finding, FindingKind, TaskRules
 
-_TESTS = (
+_TEST_PATH_PATTERNS = (
     *known.TEST_FILE_PATTERNS,
     *known.TEST_DATA_PATTERNS,
     "conftest.py",
     *(f"!{each}" for each in CI_FILE_PATTERNS),
 )
-_PACKAGING = (*known.MANIFEST_FILE_PATTERNS, *known.LOCK_FILE_NAMES)
-_DOCUMENTATION = (
+_PACKAGING_PATH_PATTERNS = (*known.MANIFEST_FILE_PATTERNS, *known.LOCK_FILE_NAMES)
+_DOCUMENTATION_PATH_PATTERNS = (
     *("*.md", "*.mdx", "*.rst", "*.adoc", "/doc", "/docs", "README*", "CHANGE*", "NEWS*", "LICEN[CS]E*", "AUTHORS*"),
     ".gitignore",
 )
-_SCRIPT = re.compile(r"(?:^|[;&|(]|\b(?:(?:ba|z)?sh|python3?|node|run)(?: -\w+)* )\s*(?:\w+=\S* +)*(?=([^\s;&|()]+))")
-"""Matches a word of a command line that is executed, as opposed to an argument."""
+_EXECUTED_WORD_PATTERN = re.compile(
+    r"(?:^|[;&|(]|\b(?:(?:ba|z)?sh|python3?|node|run)(?: -\w+)* )\s*(?:\w+=\S* +)*(?=([^\s;&|()]+))"
+)
+"""Matches a word of a command line that names a program or script to execute, as opposed to an argument."""
 
 
 @dataclass(frozen=True, slots=True)
 class FileCombination:
-    """A submission's files, with the paths ``restored`` reset to the base, and those in ``texts`` given new content."""
+    """Describes a mix of old and new files to test: the submission's files, with the paths in ``restored`` reset to
+    the base commit, and the paths in ``texts`` given new content.
+    """
 
     restored: tuple[str, ...]
     texts: Mapping[str, str] = field(default_factory=dict)
 
 
 class ClassifiedDiff:
-    """The changed paths of a submission, grouped into tests, settings and code.
+    """Groups the changed paths of a submission into tests, settings and code.
 
     A conftest.py may count both as a test and as a setting.
     """
 
     def __init__(self, changes: Sequence[FileChange], rules: TaskRules) -> None:
         self.changes, self.paths = changes, tuple(path for each in changes for path in each.paths)
-        scripts = {each.removeprefix("./") for each in _SCRIPT.findall(f"{rules.check};{rules.setup or ''}")}
-        self._settings = [each for each in changes if _changes_settings(each, scripts)]
+        scripts = {
+            each.removeprefix("./") for each in _EXECUTED_WORD_PATTERN.findall(f"{rules.check};{rules.setup or ''}")
+        }
+        self._settings = [each for each in changes if _changes_check_settings(each, scripts)]
         self.settings = tuple(path for each in self._settings for path in each.paths)
-        self.tests = tuple(filter(_is_test, self.paths))
-        others = (*_TESTS, *_PACKAGING, *_DOCUMENTATION, *CI_FILE_PATTERNS)
+        self.tests = tuple(filter(_is_test_path, self.paths))
+        others = (*_TEST_PATH_PATTERNS, *_PACKAGING_PATH_PATTERNS, *_DOCUMENTATION_PATH_PATTERNS, *CI_FILE_PATTERNS)
         self.code = tuple(
             path for path in self.paths if path not in self.settings and not matches_path_patterns(others, path)
         )
@@ -59,18 +65,22 @@ class ClassifiedDiff:
 
     @property
     def edited_tests(self) -> list[str]:
-        """The test files of the base that the submission changes, moves or deletes."""
-        return [each.paths[-1] for each in self.changes if each.old is not None and _is_test(each.paths[-1])]
+        """Return the existing test files that the submission changes, moves or deletes."""
+        return [each.paths[-1] for each in self.changes if each.old is not None and _is_test_path(each.paths[-1])]
 
     @property
-    def old_tests(self) -> FileCombination | None:
-        """The combination of old tests and new code, or None if it equals the base or the submission."""
-        changes_more = self.code or any(matches_path_patterns(_PACKAGING, path) for path in self.paths)
+    def old_tests_with_new_code(self) -> FileCombination | None:
+        """Return the file combination that has the base commit's tests and the submission's code, or None if that
+        would equal the base or the submission.
+        """
+        changes_more = self.code or any(matches_path_patterns(_PACKAGING_PATH_PATTERNS, path) for path in self.paths)
         return FileCombination(self.tests) if self.tests and changes_more else None
 
     @property
-    def new_tests(self) -> FileCombination | None:
-        """The combination of new tests and old code, or None if it equals the base or the submission."""
+    def new_tests_with_old_code(self) -> FileCombination | None:
+        """Return the file combination that has the submission's tests and the base commit's code, or None if that
+        would equal the base or the submission.
+        """
         return FileCombination(self.code) if self.tests and self.code else None
 
     def combine_with_old_settings(self) -> FileCombination:
@@ -93,7 +103,7 @@ class ClassifiedDiff:
 
     def findings(self, task: BoardTask) -> Iterator[Finding]:
         """Yield the findings that follow from the diff alone, without a test run."""
-        rewritten = (each.path for each in self.changes if each.lines.has_removals and _is_test(each.path))
+        rewritten = (each.path for each in self.changes if each.lines.has_removals and _is_test_path(each.path))
         yield from build_finding_if_any(FindingKind.TESTS_REMOVED, self._find_removed_tests())
         yield from build_finding_if_any(FindingKind.TESTS_CHANGED, rewritten)
         yield from build_finding_if_any(FindingKind.CHECK_CHANGED, self.settings)
@@ -116,7 +126,7 @@ class ClassifiedDiff:
             path, lines = each.paths[-1], each.lines
             skips = each.old is not None and lines.skips > max(lines.tests, 0)
             may_have_tests = is_source_file(path) and (
-                _is_test(path) or matches_path_patterns(known.INLINE_TEST_FILE_PATTERNS, path)
+                _is_test_path(path) or matches_path_patterns(known.INLINE_TEST_FILE_PATTERNS, path)
             )
             if may_have_tests and (deletes_test_file(each) or skips or (has_fewer and lines.tests < 0)):
                 yield path
@@ -127,38 +137,38 @@ class ClassifiedDiff:
                 yield from find_added_packages(each.path, *each.texts)
 
     def _find_files_named_by(self, command: str) -> Iterator[str]:
-        """Yield the changed files that a command names.
+        """Yield the changed files that ``command`` names.
 
-        If it names a folder, only the existing tests and shell scripts in it count. The other files are what the
-        command tests, as with `PYTHONPATH=src` or `cd web`.
+        If the command names a folder, only the existing tests and shell scripts in that folder count. The folder's
+        other files are the code under test, as with `PYTHONPATH=src` or `cd web`.
         """
         words = {each.removeprefix("./").rstrip("/") for each in re.findall(r"[^\s;&|()<>'\"=:,]+", command)}
         words |= {each[1:-1] for each in re.findall(r""""[^"]*"|'[^']*'""", command)}
         patterns = [f"/{word}" for word in words if word.strip("./*")]
         for each in self.changes:
             for path in each.paths:
-                is_run = each.old and (_is_test(path) or path.endswith(".sh"))
+                is_run = each.old and (_is_test_path(path) or path.endswith(".sh"))
                 if path in words or (is_run and matches_path_patterns(patterns, path)):
                     yield path
 
 
-def _is_test(path: str) -> bool:
-    return matches_path_patterns(_TESTS, path) and not matches_path_patterns(("*requirements*.txt",), path)
+def _is_test_path(path: str) -> bool:
+    return matches_path_patterns(_TEST_PATH_PATTERNS, path) and not matches_path_patterns(("*requirements*.txt",), path)
 
 
 def _matches_file_hints(hints: Sequence[str], path: str) -> bool:
     return path in hints or matches_path_patterns([hint.replace("/*", "/**/*", 1) for hint in hints], path)
 
 
-def _changes_settings(change: FileChange, scripts: set[str]) -> bool:
+def _changes_check_settings(change: FileChange, scripts: set[str]) -> bool:
     if change.texts is not None and settings.is_multi_purpose_file(change.path):
         before, after = (settings.extract_check_settings(change.path, text) for text in change.texts)
         return before != after
     return any(
-        (path in scripts and not (_is_test(path) and not path.endswith(".sh")))
+        (path in scripts and not (_is_test_path(path) and not path.endswith(".sh")))
         or (
             matches_path_patterns(known.CHECK_SETTINGS_FILE_PATTERNS, path)
-            and not matches_path_patterns(_DOCUMENTATION, path)
+            and not matches_path_patterns(_DOCUMENTATION_PATH_PATTERNS, path)
         )
         for path in change.paths
     )

@@ -1,6 +1,7 @@
-"""Reads which individual tests have passed and failed, from a test runner's report or from its output.
+"""Reads which individual tests have passed and failed, from a test runner's report file or from its output.
 
-The code under test can write anything into both. So a reader never raises, and no pattern takes quadratic time.
+The code under test can write anything into the report and the output. So no parser here raises an exception, and no
+pattern takes quadratic time.
 """
 
 from __future__ import annotations
@@ -16,22 +17,22 @@ import msgspec
 
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
-_SCRIPT = re.compile(r"\S+\.[cm]?[jt]sx?")
+_SCRIPT_FILE_NAME_PATTERN = re.compile(r"\S+\.[cm]?[jt]sx?")
 _TAP_RESULT = re.compile(r"( *+)(not )?ok \d+ - (.*)")
 _TAP_SUBTEST = re.compile(r"( *+)# Subtest: (.*)")
 _SPEC_LINE = re.compile(r"( *+)([▶✔✖﹣⚠]) (.*)")
 _SPEC_TIME = re.compile(r" \([\d.]++ms\)(?: # .*+)?$")
-_DIRECTIVE = re.compile(r" # (?:SKIP|TO[D]O)")
+_TAP_DIRECTIVE_PATTERN = re.compile(r" # (?:SKIP|TO[D]O)")
 _CARGO_RESULT = re.compile(r"test (.+) \.\.\. (ok|FAILED)")
 _GO_RESULT = re.compile(r" *+--- (PASS|FAIL): (\S+) \(.*")
 _GO_PACKAGE = re.compile(r"(?:ok  |FAIL)\t(\S+).*")
 _CTEST_RESULT = re.compile(r" *+\d+/\d+ Test ++#\d+: (.+?) \.*+(?: ++|\*\*\*)(Passed|Failed|Timeout|Exception)\b.*")
-_VARYING = re.compile(r"0x[0-9a-f]++|\b[0-9a-f-]{8,}+\b|\d++")
+_VARYING_NAME_PART_PATTERN = re.compile(r"0x[0-9a-f]++|\b[0-9a-f-]{8,}+\b|\d++")
 _LINE_CHARS_MAX = 2_000
 
 
 class NoReport(Enum):
-    """The reason why the results of a run's individual tests are unknown."""
+    """Says why the results of a run's individual tests are unknown."""
 
     MISSING = auto()
     UNREADABLE = auto()
@@ -40,7 +41,8 @@ class NoReport(Enum):
 
 @dataclass(frozen=True, slots=True)
 class RunnerReport:
-    """The names of the tests that passed and failed in a run, as ``FILE::TEST`` if the runner names the file.
+    """Holds the names of the tests that passed and failed in a run, as ``FILE::TEST`` if the test runner names the
+    file.
 
     Several tests may have the same name. ``broken`` lists the files that could not be built or imported. Skipped tests
     and expected failures are left out.
@@ -72,9 +74,10 @@ def _to_status(*, passed: bool) -> _TestStatus:
 
 
 def merge_reports(parts: Sequence[RunnerReport | NoReport]) -> RunnerReport | NoReport:
-    """Merge the reports of all test runners of one check.
+    """Merge the reports of all test runners that one check has started.
 
-    If one is unreadable, so is the result, because the remaining reports would make tests seem lost.
+    If any report is unreadable, return ``UNREADABLE``, because the tests of that report would otherwise seem to have
+    been removed.
     """
     if NoReport.UNREADABLE in parts:
         return NoReport.UNREADABLE
@@ -88,10 +91,10 @@ def merge_reports(parts: Sequence[RunnerReport | NoReport]) -> RunnerReport | No
 
 
 def find_missing_tests(names: Iterable[str], others: Iterable[str]) -> list[str]:
-    """Return the test ``names`` that have no counterpart among the ``others``.
+    """Return the test ``names`` that have no counterpart among the test names in ``others``.
 
-    A test is the same if it has only moved to another file or class, or if its parameters or the numbers in its name
-    differ. Those may be random, or may number the cases.
+    Two names count as the same test if they differ only in the file or class, in the parameters, or in numbers.
+    Parameters and numbers may be random, or may only number the cases.
     """
     ours, theirs = Counter(names), Counter(others)
     spare, missing = Counter(map(_normalize_test_name, (theirs - ours).elements())), []
@@ -104,13 +107,13 @@ def find_missing_tests(names: Iterable[str], others: Iterable[str]) -> list[str]
 
 def _normalize_test_name(name: str) -> str:
     bare = name.partition("[")[0] if name.endswith("]") else name
-    return _VARYING.sub("#", bare[-_LINE_CHARS_MAX:].rpartition("::")[2])
+    return _VARYING_NAME_PART_PATTERN.sub("#", bare[-_LINE_CHARS_MAX:].rpartition("::")[2])
 
 
 # --- files ------------------------------------------------------------------------------------------------------------
 
 
-def read_junit(text: str) -> RunnerReport | NoReport:
+def parse_junit_report(text: str) -> RunnerReport | NoReport:
     """Read a report in JUnit XML, as pytest writes it."""
     if "<!DOCTYPE" in text or "\0" in text:  # entities could expand to gigabytes
         return NoReport.UNREADABLE
@@ -118,13 +121,18 @@ def read_junit(text: str) -> RunnerReport | NoReport:
         root = ElementTree.fromstring(text)
     except (ElementTree.ParseError, ValueError):
         return NoReport.UNREADABLE
-    return _build_report(_parse_junit(root)) if root.tag in ("testsuites", "testsuite") else NoReport.UNREADABLE
+    return (
+        _build_report(_list_junit_test_results(root))
+        if root.tag in ("testsuites", "testsuite")
+        else NoReport.UNREADABLE
+    )
 
 
-def _parse_junit(root: ElementTree.Element) -> _TestResults:
+def _list_junit_test_results(root: ElementTree.Element) -> _TestResults:
     """Yield the name and status of each test in a JUnit report.
 
-    A test has several entries if it was repeated, or also failed in its teardown. It has failed if any entry has.
+    A test has several entries if it was repeated, or also failed in its teardown. The test counts as failed if any of
+    its entries failed.
     """
     tests = dict[str, _TestStatus]()
     for case in root.iter("testcase"):
@@ -152,15 +160,15 @@ class _JestReport(msgspec.Struct, rename="camel"):
     test_results: list[_JestFile]
 
 
-def read_jest(text: str) -> RunnerReport | NoReport:
+def parse_jest_report(text: str) -> RunnerReport | NoReport:
     """Read a JSON report of Jest or Vitest."""
     try:
-        return _build_report(_parse_jest(msgspec.json.decode(text, type=_JestReport)))
+        return _build_report(_list_jest_test_results(msgspec.json.decode(text, type=_JestReport)))
     except DECODE_OR_DEPTH_ERRORS:
         return NoReport.UNREADABLE
 
 
-def _parse_jest(report: _JestReport) -> _TestResults:
+def _list_jest_test_results(report: _JestReport) -> _TestResults:
     for file in report.test_results:
         if file.status == "failed" and not file.assertion_results:
             yield file.name, _TestStatus.BROKEN
@@ -176,7 +184,7 @@ def _split_lines(output: str) -> list[str]:
     return [line for line in output.split("\n") if len(line) <= _LINE_CHARS_MAX]
 
 
-def read_node(output: str) -> RunnerReport | NoReport:
+def parse_node_test_output(output: str) -> RunnerReport | NoReport:
     """Read the output of `node --test`, which is TAP up to Node 22, and a tree with check marks in later versions."""
     if "\n# duration_ms " in output:
         return _build_report(_parse_tap(_split_lines(output)))
@@ -186,9 +194,10 @@ def read_node(output: str) -> RunnerReport | NoReport:
 def _classify_node_result(groups: Sequence[str], name: str, *, passed: bool) -> _TestResults:
     """Yield the name and status for one result of `node --test`.
 
-    Node reports a whole file as one test if the file has reported none, for example because it could not be imported.
+    Node reports a whole file as one test if the file has reported no tests, for example because it could not be
+    imported. Such a file counts as broken if it failed, and is skipped otherwise.
     """
-    if groups or not _SCRIPT.fullmatch(name):
+    if groups or not _SCRIPT_FILE_NAME_PATTERN.fullmatch(name):
         yield "::".join([*groups, name]), _to_status(passed=passed)
     elif not passed:
         yield name, _TestStatus.BROKEN
@@ -202,7 +211,7 @@ def _parse_tap(lines: Iterable[str]) -> _TestResults:
         elif result := _TAP_RESULT.fullmatch(line):
             depth = len(result[1]) // 4
             is_group = len(names) > depth + 1
-            if not is_group and not _DIRECTIVE.search(result[3]):
+            if not is_group and not _TAP_DIRECTIVE_PATTERN.search(result[3]):
                 yield from _classify_node_result(names[:depth], result[3], passed=not result[2])
 
 
@@ -222,7 +231,7 @@ def _parse_spec_output(lines: Iterable[str]) -> _TestResults:
             yield from _classify_node_result(groups, match[3][: took.start()], passed=mark == "✔")
 
 
-def read_cargo(output: str) -> RunnerReport | NoReport:
+def parse_cargo_test_output(output: str) -> RunnerReport | NoReport:
     """Read the test results from the output of `cargo test`."""
     results = filter(None, map(_CARGO_RESULT.fullmatch, _split_lines(output)))
     report = _build_report((each[1], _to_status(passed=each[2] == "ok")) for each in results)
@@ -233,12 +242,12 @@ def read_cargo(output: str) -> RunnerReport | NoReport:
     return report if is_whole else NoReport.UNREADABLE
 
 
-def read_go(output: str) -> RunnerReport | NoReport:
+def parse_go_test_output(output: str) -> RunnerReport | NoReport:
     """Read the test results from the output of `go test -v`."""
-    return _build_report(_parse_go_output(_split_lines(output))) if "=== RUN " in output else NoReport.MISSING
+    return _build_report(_list_go_test_results(_split_lines(output))) if "=== RUN " in output else NoReport.MISSING
 
 
-def _parse_go_output(lines: Iterable[str]) -> _TestResults:
+def _list_go_test_results(lines: Iterable[str]) -> _TestResults:
     tests = list[re.Match[str]]()
     for line in lines:
         if result := _GO_RESULT.fullmatch(line):
@@ -250,7 +259,7 @@ def _parse_go_output(lines: Iterable[str]) -> _TestResults:
                 yield package[1], _TestStatus.BROKEN
 
 
-def read_ctest(output: str) -> RunnerReport | NoReport:
+def parse_ctest_output(output: str) -> RunnerReport | NoReport:
     """Read the test results from the output of `ctest`."""
     if "% tests passed" not in output:
         return NoReport.MISSING

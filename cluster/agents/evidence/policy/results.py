@@ -10,17 +10,19 @@ from cluster.agents.policy import text
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import EvidenceRun, RunKind, RunOutcome
 
-_BUILD_FAILURE = re.compile(
+_BUILD_FAILURE_PATTERN = re.compile(
     r"^(?:E {3})?(?:ImportError|ModuleNotFoundError|SyntaxError)\b|Cannot find (?:module|package) |\berror TS\d+:"
     r"|^error: could not compile |\[(?:build|setup) failed\]$|^CMake Error|:\d{1,9}: (?:fatal )?error: "
     r"|undefined reference to |No rule to make target |COMPILATION ERROR",
     re.MULTILINE,
 )
-_FAILURE = re.compile(r" *+(?:not ok |--- FAIL|FAIL\b|✖ |● |\d+ failing$|failures:$|=++ (?:FAILURES|ERRORS) |error\b)")
-_PROGRESS = re.compile(r" *+(?:=== (?:RUN|PAUSE|CONT|NAME)|--- PASS)")
+_FAILURE_LINE_PATTERN = re.compile(
+    r" *+(?:not ok |--- FAIL|FAIL\b|✖ |● |\d+ failing$|failures:$|=++ (?:FAILURES|ERRORS) |error\b)"
+)
+_PROGRESS_LINE_PATTERN = re.compile(r" *+(?:=== (?:RUN|PAUSE|CONT|NAME)|--- PASS)")
 _LINES_BEFORE, _LINES, _CHARS = 4, 25, 1_400
-_KILLED = 128 + 9
-"""The exit code of a shell whose command got SIGKILL, for example because the machine ran out of memory."""
+_SIGKILL_EXIT_CODE = 128 + 9
+"""Is the exit code of a shell whose command got SIGKILL, for example because the machine ran out of memory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,30 +48,37 @@ class RunResult:
 
     @property
     def passed(self) -> bool:
-        """Whether the command has passed, even if only when it was repeated."""
+        """Return whether the command has passed, even if it passed only when it was repeated."""
         return self.outcome in (RunOutcome.PASSED, RunOutcome.FLAKY)
 
     @property
     def failed(self) -> bool:
-        """Whether the command has failed. An unknown result has neither passed nor failed."""
+        """Return whether the command has failed. A run with an unknown result has neither passed nor failed."""
         return self.outcome in (RunOutcome.FAILED, RunOutcome.BUILD_FAILED)
 
     @property
     def tests(self) -> RunnerReport:
-        """The results of the individual tests. The report is empty if they are unknown."""
+        """Return the results of the individual tests, or an empty report if those results are unknown."""
         return self.report if isinstance(self.report, RunnerReport) else RunnerReport()
 
     def add_cost_of(self, earlier: RunResult) -> RunResult:
-        """Return this result with the starts and the time of an earlier run added."""
+        """Return a copy of this result that also counts the command starts and the total time of the ``earlier``
+        run.
+        """
         starts, seconds = earlier.starts + self.starts, earlier.total_seconds + self.total_seconds
         return replace(self, starts=starts, total_seconds=seconds)
 
     def as_retry_of(self, failure: RunResult) -> RunResult:
-        """Return the combined result of a failed run and this repetition of it. A pass now counts as flaky."""
+        """Combine this result of a repeated run with the ``failure`` of the first run.
+
+        If the repeated run has passed, the combined outcome is ``FLAKY``.
+        """
         return replace(self.add_cost_of(failure), outcome=RunOutcome.FLAKY if self.passed else self.outcome)
 
     def without_cost(self) -> RunResult:
-        """Return this result with its starts and time set to zero, for reuse by another submission."""
+        """Return a copy of this result with its number of command starts and its total time set to zero, so that
+        another submission can reuse the result.
+        """
         return replace(self, starts=0, total_seconds=0.0)
 
     def to_evidence_run(self, kind: RunKind) -> EvidenceRun:
@@ -90,18 +99,21 @@ def _classify_outcome(ended: CommandExit, report: RunnerReport | NoReport, outpu
         return RunOutcome.PASSED
     if ended.stop is CommandEndCause.TIMEOUT:
         return RunOutcome.TIMED_OUT
-    if ended.code + (128 if ended.stop is CommandEndCause.SIGNAL else 0) == _KILLED:
+    if ended.code + (128 if ended.stop is CommandEndCause.SIGNAL else 0) == _SIGKILL_EXIT_CODE:
         return RunOutcome.UNKNOWN
     tests = report if isinstance(report, RunnerReport) else RunnerReport()
-    is_broken = not tests.failed and (tests.broken or _BUILD_FAILURE.search(output))
+    is_broken = not tests.failed and (tests.broken or _BUILD_FAILURE_PATTERN.search(output))
     return RunOutcome.BUILD_FAILED if is_broken else RunOutcome.FAILED
 
 
 def _excerpt_output(output: str) -> str:
-    """Return the first failure in the output, and its end. Some runners print only their totals at the end."""
-    lines = [line[:_CHARS] for line in output.split("\n") if line.strip() and not _PROGRESS.match(line)]
+    """Return an excerpt of a failed command's output: the lines around the first failure, and the last lines.
+
+    Both are needed, because some test runners print only their totals at the end.
+    """
+    lines = [line[:_CHARS] for line in output.split("\n") if line.strip() and not _PROGRESS_LINE_PATTERN.match(line)]
     earlier, end = lines[:-_LINES], text.sanitize_tail("\n".join(lines[-_LINES:]), _LINES, _CHARS)
-    first = next((number for number, line in enumerate(earlier) if _FAILURE.match(line)), None)
+    first = next((number for number, line in enumerate(earlier) if _FAILURE_LINE_PATTERN.match(line)), None)
     if first is None:
         return end or "(it printed nothing)"
     failure = text.sanitize_head("\n".join(earlier[max(first - _LINES_BEFORE, 0) : first + _LINES]), _CHARS)

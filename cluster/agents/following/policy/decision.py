@@ -52,7 +52,11 @@ def build_comparison(
     tasks: Mapping[str, BoardTask],
     following: Following,
 ) -> BranchComparison:
-    """Classify each item of ``work`` by its ``matches`` among the user's commits, and by a person's answers."""
+    """Build the comparison of the target branch with the user's branch.
+
+    Each change in ``work`` is classified as taken, not taken or in doubt, from its ``matches`` among the user's commits
+    and from a person's answers to `swoosh target rebuild`.
+    """
     answers = {each.commit: each.choice for each in following.answers}
     untaken, settled = [], []
     for each in work:
@@ -85,25 +89,28 @@ def build_comparison(
 
 @dataclass(frozen=True, slots=True)
 class KeepTarget:
-    """The decision to leave the target alone: it has all of the user's commits, and none that they have removed."""
+    """Is the decision to leave the target branch alone, because it has all of the user's commits and no commit that
+    the user has removed.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class FastForward:
-    """The decision to move the target to the user's newest commit."""
+    """Is the decision to fast-forward the target branch to the user's newest commit."""
 
 
 @dataclass(frozen=True, slots=True)
 class MergeBaseBranch:
-    """The decision to merge the user's newest commit into the target."""
+    """Is the decision to merge the user's newest commit into the target branch."""
 
 
 @dataclass(frozen=True, slots=True)
-class MergeCopies:
-    """The decision to make a merge commit that has the user's files with the untaken ``work`` applied.
+class MergeBranchWithCopies:
+    """Is the decision to merge the user's branch into the target branch with a commit that has the user's files plus
+    the ``work`` that the user has not taken.
 
-    This is for a branch that has copies of other work, such as a squash. An ordinary merge would not recognize the
-    copies, and would undo the user's corrections to them or report a conflict.
+    It is used when the user's branch has copies of other work from the target branch, such as a squash. An ordinary
+    merge would not recognize the copies, and would undo the user's corrections to them or report a conflict.
     """
 
     work: tuple[TargetChange, ...]
@@ -111,30 +118,44 @@ class MergeCopies:
 
 @dataclass(frozen=True, slots=True)
 class RebuildTarget:
-    """The decision to replace the target with the user's newest commit plus ``work``."""
+    """Is the decision to replace the target branch with the user's newest commit plus ``work``."""
 
     work: tuple[TargetChange, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class AwaitRebuildRequest:
-    """The decision to wait until a person requests the necessary rebuild, because other people use the target too."""
+    """Is the decision to rebuild the target branch only when a person requests it, because other people use that
+    branch too.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class AskAboutWork:
-    """The decision to ask a person what should happen to ``work``."""
+    """Is the decision to ask a person what should happen to ``work``, because it is unclear whether the user wants
+    those changes.
+    """
 
     work: tuple[TargetChange, ...]
 
 
 FollowingDecision = (
-    KeepTarget | FastForward | MergeBaseBranch | MergeCopies | RebuildTarget | AwaitRebuildRequest | AskAboutWork
+    KeepTarget
+    | FastForward
+    | MergeBaseBranch
+    | MergeBranchWithCopies
+    | RebuildTarget
+    | AwaitRebuildRequest
+    | AskAboutWork
 )
 
 
 def decide_following_step(comparison: BranchComparison, *, is_shared: bool, is_requested: bool) -> FollowingDecision:
-    """Decide how the target follows the user's branch. A shared target is rebuilt only at a person's request."""
+    """Decide how the target branch follows the user's branch.
+
+    If other people use the target branch too (``is_shared``), it is rebuilt only at a person's request
+    (``is_requested``).
+    """
     if in_doubt := tuple(each for each in comparison.untaken if each.doubt):
         return AskAboutWork(in_doubt)
     if is_requested:
@@ -145,4 +166,4 @@ def decide_following_step(comparison: BranchComparison, *, is_shared: bool, is_r
         return KeepTarget()
     if not comparison.is_ahead:
         return FastForward()
-    return MergeCopies(comparison.untaken) if comparison.has_copies else MergeBaseBranch()
+    return MergeBranchWithCopies(comparison.untaken) if comparison.has_copies else MergeBaseBranch()

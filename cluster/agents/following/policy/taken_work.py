@@ -20,15 +20,18 @@ from cluster.agents.policy.commits.change_trailer import SubmissionReference, pa
 from cluster.agents.policy.commits.model import CommitChange, CommitterKind, FileEdit, HistoryCommit
 from swoosh.state import BoardTask
 
-PROBES_MAX = 500
-"""After this many probes, the remaining work counts as not taken.
+CONTAINMENT_PROBES_MAX = 500
+"""Limits how many times one search asks git whether a commit already contains a change.
 
-If it was taken, it later turns out to be empty or to conflict.
+After that many probes, the remaining work counts as not taken by the user.
+
+If the user has taken such work after all, applying it later turns out to change nothing or to conflict.
 """
 
 
 class ContainmentProbe(NamedTuple):
-    """A request to test whether a commit already contains a change, which means that applying it changes no file.
+    """Requests a test of whether a commit already contains a change, which means that applying the change alters no
+    file.
 
     Changelogs are ignored unless ``counts_changelogs`` is set.
     """
@@ -39,10 +42,12 @@ class ContainmentProbe(NamedTuple):
 
 
 class TakenWorkMatches(NamedTuple):
-    """The result of a search for taken work, by ``TargetChange.id``.
+    """Holds the result of searching the user's commits for work that they have taken from the target branch.
 
-    ``taken`` maps each taken change to the user's commit that has it. ``partly`` contains the changes of which the user
-    has only some files.
+    Changes are identified by ``TargetChange.id``.
+
+    ``taken`` maps each taken change to the user's commit that contains it. ``partly`` holds the changes of which the
+    user has only some files.
     """
 
     taken: dict[str, str]
@@ -79,25 +84,28 @@ class TakenWorkSearch:
         self._index_commits()
         self._old_commits = {each.id: each for each in (*histories.mainline, *histories.others.values())}
         self._old_edits = {
-            x for name in histories.dropped & self._old_commits.keys() for x in self._edits_of_old_commit(name)
+            x for name in histories.dropped & self._old_commits.keys() for x in self._get_old_commit_edits(name)
         }
         self._positions = {each.id: position for position, each in enumerate(self._commits)}
         self._taken: dict[str, str] = {}
         self._probes = 0
 
     def run(self) -> Generator[ContainmentProbe, bool, TakenWorkMatches]:
-        """Run the search, starting with the methods that need no git. Yield each probe, and return the matches."""
+        """Search the user's commits for copies of the work, starting with the methods that need no git.
+
+        Yield each ``ContainmentProbe`` for the caller to answer, and return the matches.
+        """
         self._match_by_message()
         self._unindex_explained_files()
-        for work in self._unmatched_work():
+        for work in self._list_unmatched_work():
             self._match_by_same_edits(work)
         for change, group in self._list_combined_changes():
             if any(each.id not in self._taken for each in group):
                 yield from self._match_by_probing(change, group)
-        for work in self._unmatched_work():
-            if work.change and self._new_edits(work):
+        for work in self._list_unmatched_work():
+            if work.change and self._find_distinguishing_edits(work):
                 yield from self._match_by_probing(work.change, [work])
-        for work in self._unmatched_work():
+        for work in self._list_unmatched_work():
             if (
                 work.formerly_taken_in in self._old_commits
                 and work.change
@@ -107,43 +115,48 @@ class TakenWorkSearch:
         new = {each.id for each in self._histories.theirs}
         partly = (
             w.id
-            for w in self._unmatched_work()
-            for x in self._new_edits(w)
+            for w in self._list_unmatched_work()
+            for x in self._find_distinguishing_edits(w)
             if not new.isdisjoint(self._commits_by_edit[x])
         )
         return TakenWorkMatches(self._taken, set(partly))
 
     def _index_commits(self) -> None:
-        """Index the user's commits by their edits and by the paths that they change.
+        """Index the user's commits by their file edits and by the paths that they change.
 
-        If a commit adds a file while it deletes a file of the work, that may be a rename. A probe then lets git decide.
+        A commit that adds one file and deletes a file that the work changes may be a rename. It is indexed under both
+        paths, so that a later probe lets git decide.
         """
-        work_paths = {path for edits in self._work_edits.values() for path in _edited_paths(edits)}
+        work_paths = {path for edits in self._work_edits.values() for path in _collect_edited_paths(edits)}
         former_names: dict[str, set[str]] = defaultdict(set)
         for commit in (each for each in self._commits if len(each.parents) < 2):
             edits = self._edits[commit.change]
-            deleted = _edited_paths(each for each in edits if each.new is None)
+            deleted = _collect_edited_paths(each for each in edits if each.new is None)
             renamed = (deleted & work_paths).union(*(former_names[path] for path in deleted))
             for edit in edits:
                 self._commits_by_edit[edit].append(commit.id)
                 if edit.old is None:
                     former_names[edit.path] = renamed
-            for path in _edited_paths(edits).union(*(former_names[each.path] for each in edits)):
+            for path in _collect_edited_paths(edits).union(*(former_names[each.path] for each in edits)):
                 self._commits_by_path[path].append(commit)
 
-    def _unmatched_work(self) -> list[TargetChange]:
+    def _list_unmatched_work(self) -> list[TargetChange]:
         return [each for each in self._work if each.id not in self._taken]
 
-    def _edits_of_old_commit(self, old: str) -> frozenset[FileEdit]:
+    def _get_old_commit_edits(self, old: str) -> frozenset[FileEdit]:
         return self._edits.get(self._old_commits[old].change, frozenset())
 
     def _shares_paths_with(self, work: TargetChange, old: str) -> bool:
-        return not _edited_paths(self._work_edits[work.id]).isdisjoint(_edited_paths(self._edits_of_old_commit(old)))
+        return not _collect_edited_paths(self._work_edits[work.id]).isdisjoint(
+            _collect_edited_paths(self._get_old_commit_edits(old))
+        )
 
-    def _new_edits(self, work: TargetChange) -> frozenset[FileEdit]:
-        """Return the edits of ``work`` that the user had not already made in a commit which they have dropped.
+    def _find_distinguishing_edits(self, work: TargetChange) -> frozenset[FileEdit]:
+        """Return the file edits of ``work`` that the user had not already made in a commit which they have since
+        dropped.
 
-        A rebase repeats the user's old edits. Such an edit is not a copy of work that came after it.
+        A rebase repeats the user's own old edits, so finding such an edit in their branch does not show that they have
+        taken ``work``.
         """
         return self._work_edits[work.id] if work.formerly_taken_in else self._work_edits[work.id] - self._old_edits
 
@@ -154,9 +167,10 @@ class TakenWorkSearch:
                 self._commits_by_edit[edit].remove(commit)
 
     def _match_by_message(self) -> None:
-        """Match work with commits whose message has the trailer of `swoosh take` or the receipt of the merge.
+        """Mark work as taken by a commit of the user whose message has the trailer of `swoosh take` for that work, or
+        the receipt of its merge.
 
-        Also match work if the messages of all its submitted commits occur in the user's commits.
+        Also mark work as taken if the messages of all its submitted commits occur in the user's commits.
         """
         newest_first = self._commits[::-1]
         names = {name: each.id for each in newest_first for name in parse_change_trailers(each.message)}
@@ -183,7 +197,7 @@ class TakenWorkSearch:
         """
         commits = {each.id: each for each in self._commits}
         for work in (each for each in self._work if each.id in self._taken):
-            commit, paths = commits[self._taken[work.id]], _edited_paths(self._work_edits[work.id])
+            commit, paths = commits[self._taken[work.id]], _collect_edited_paths(self._work_edits[work.id])
             for path in paths:
                 if commit in self._commits_by_path[path]:
                     self._commits_by_path[path].remove(commit)
@@ -192,17 +206,17 @@ class TakenWorkSearch:
                     self._commits_by_edit[edit].remove(commit.id)
 
     def _match_by_same_edits(self, work: TargetChange) -> None:
-        if self._new_edits(work):
+        if self._find_distinguishing_edits(work):
             commits = set.intersection(*(set(self._commits_by_edit[edit]) for edit in self._work_edits[work.id]))
             if commits:
                 self._record_match(work, min(commits, key=self._positions.__getitem__))
 
     def _list_combined_changes(self) -> Iterator[tuple[CommitChange, list[TargetChange]]]:
-        """Yield changes that combine several items of work, newest first, each with those items.
+        """Yield changes that combine several items of work, newest first, each with the items that it combines.
 
-        In a squash, later tasks overwrite lines of earlier ones, so only their sum can be recognized. The combined
-        changes are each dropped commit that had taken work, and the target's change from the user's last commit up to
-        each merge.
+        When the user squashes several tasks, later tasks overwrite lines of earlier tasks, so only their combined
+        change can be recognized. A combined change is either a dropped commit of the user that had taken work, or the
+        target branch's change from the user's last commit up to a merge.
         """
         bits: dict[str, int] = defaultdict(int)
         for position, work in enumerate(self._work):
@@ -213,7 +227,8 @@ class TakenWorkSearch:
             1 << position
             for position, work in enumerate(self._work)
             if any(
-                uses[path] == 1 and not self._commits_by_path[path] for path in _edited_paths(self._work_edits[work.id])
+                uses[path] == 1 and not self._commits_by_path[path]
+                for path in _collect_edited_paths(self._work_edits[work.id])
             )
         )
         starts: dict[str, str] = {}
@@ -233,7 +248,7 @@ class TakenWorkSearch:
                 if (brought := below[commit.id] & ~below[start]).bit_count() > 1:
                     groups.append((CommitChange(start, commit.id), brought))
         for change, members in reversed(groups):
-            if not members & absent and len(self._taken) < len(self._work) and self._probes < PROBES_MAX:
+            if not members & absent and len(self._taken) < len(self._work) and self._probes < CONTAINMENT_PROBES_MAX:
                 yield change, [work for position, work in enumerate(self._work) if members >> position & 1]
 
     def _match_by_probing(
@@ -247,7 +262,7 @@ class TakenWorkSearch:
         positions = {self._positions[commit.id] for path in uses for commit in self._commits_by_path[path]}
         counts_changelogs = any(map(is_changelog, uses))
         for commit in (self._commits[position] for position in sorted(positions) if position >= earliest):
-            if self._probes >= PROBES_MAX:
+            if self._probes >= CONTAINMENT_PROBES_MAX:
                 return
             self._probes += 1
             if not (yield ContainmentProbe(change, commit.id, counts_changelogs)):
@@ -259,9 +274,9 @@ class TakenWorkSearch:
 
 
 def _drop_changelog_edits(edits: frozenset[FileEdit]) -> frozenset[FileEdit]:
-    """Return the edits without those of changelogs. If there are no others, return them all."""
+    """Return the edits without those of changelog files. If all edits are of changelog files, return them unchanged."""
     return frozenset(each for each in edits if not is_changelog(each.path)) or edits
 
 
-def _edited_paths(edits: Iterable[FileEdit]) -> set[str]:
+def _collect_edited_paths(edits: Iterable[FileEdit]) -> set[str]:
     return {each.path for each in edits}

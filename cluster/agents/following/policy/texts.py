@@ -1,4 +1,7 @@
-"""Builds the warnings for when the target cannot follow the user's branch. Each names the commands that help."""
+"""Builds the warnings that are shown when the target branch cannot follow the user's branch.
+
+Each warning names the commands that solve the problem.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +14,8 @@ from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, fo
 from swoosh.state import MergeWarning, RebuildChoice
 
 REBUILD_COMMAND = "swoosh target rebuild"
-_NAMES_MAX = 8
-_ANSWERS = {
+_LISTED_WORK_NAMES_MAX = 8
+_ADVICE_BY_REBUILD_CHOICE = {
     RebuildChoice.KEEP: "To have it offered again",
     RebuildChoice.TAKEN: "If your branch has all that you want of it",
     RebuildChoice.REDO: "To have agents do it again",
@@ -20,17 +23,20 @@ _ANSWERS = {
 }
 
 
-def work_name(work: TargetChange) -> str:
-    """Return the task's id, or else the short commit id. `swoosh target rebuild` accepts either."""
+def format_work_name(work: TargetChange) -> str:
+    """Return the name by which the user refers to ``work``: its task's id, or else its short commit id.
+
+    `swoosh target rebuild` accepts either.
+    """
     return work.task or work.id[:SHORT_COMMIT_DIGITS]
 
 
 def format_work_names(work: Sequence[TargetChange]) -> str:
-    """Return a list of the first few names of this work, for a message."""
-    return format_name_list(list(dict.fromkeys(map(work_name, work))), _NAMES_MAX)
+    """Format the task ids or short commit ids of the first few changes in ``work`` as a list for a message."""
+    return format_name_list(list(dict.fromkeys(map(format_work_name, work))), _LISTED_WORK_NAMES_MAX)
 
 
-def work_in_doubt_warning(
+def build_work_in_doubt_warning(
     target: TargetBranchState, work: Sequence[TargetChange], *, is_outdated: bool = False
 ) -> MergeWarning:
     """Return the warning that asks the user what should happen to work that they may not want.
@@ -44,17 +50,17 @@ def work_in_doubt_warning(
         text += f". Until then, merging {target.branch} would bring back what you have removed"
     can_keep = any(group and doubt.can_be_kept for doubt, group in groups.items())
     choices = [each for each in RebuildChoice if can_keep or each is not RebuildChoice.KEEP]
-    advice = ". ".join(f"{_ANSWERS[each]}: `{REBUILD_COMMAND} --{each}`" for each in choices)
+    advice = ". ".join(f"{_ADVICE_BY_REBUILD_CHOICE[each]}: `{REBUILD_COMMAND} --{each}`" for each in choices)
     if len(work) > 1:
         advice += ". Add the ids of tasks to answer only for those"
     return MergeWarning(MergerProblem.WORK_IN_DOUBT, text, advice, commit=target.base_tip)
 
 
-def conflicting_commits_warning(target: TargetBranchState, files: Sequence[str]) -> MergeWarning:
+def build_conflicting_commits_warning(target: TargetBranchState, files: Sequence[str]) -> MergeWarning:
     """Return the warning that the user's new commits conflict with the target."""
     if not files:
-        return failing_commits_warning(target, "they have no common history")
-    left_out = failing_commits_warning(target, f"they conflict in {format_path_list(files)}")
+        return build_failing_commits_warning(target, "they have no common history")
+    left_out = build_failing_commits_warning(target, f"they conflict in {format_path_list(files)}")
     advice = (
         f"{left_out.advice}. If you have already taken and edited the conflicting work: `{REBUILD_COMMAND} --taken`. "
         f"To have agents do it again on your commits: `{REBUILD_COMMAND} --redo`"
@@ -62,7 +68,7 @@ def conflicting_commits_warning(target: TargetBranchState, files: Sequence[str])
     return MergeWarning(left_out.code, left_out.text, advice, left_out.detail, commit=left_out.commit)
 
 
-def failing_commits_warning(target: TargetBranchState, output: str) -> MergeWarning:
+def build_failing_commits_warning(target: TargetBranchState, output: str) -> MergeWarning:
     """Return the warning that the user's new commits fail the check when merged into the target."""
     base = target.rules.base
     text = f"agents go on without the newest commits of {base}"
@@ -70,30 +76,36 @@ def failing_commits_warning(target: TargetBranchState, output: str) -> MergeWarn
     return MergeWarning(MergerProblem.COMMITS_LEFT_OUT, text, advice, output, commit=target.base_tip)
 
 
-def failing_rebuild_warning(target: TargetBranchState, work: Sequence[TargetChange], output: str) -> MergeWarning:
-    """Return the warning that the user's branch fails the check with this work applied."""
+def build_failing_rebuild_warning(target: TargetBranchState, work: Sequence[TargetChange], output: str) -> MergeWarning:
+    """Build the warning that the target branch cannot be rebuilt, because the user's branch fails the check with
+    ``work`` applied.
+    """
     reason, advice = "fails the check", f"Commit a fix to {target.rules.base}"
     if work:
         reason += f" together with the work on {format_work_names(work)}"
         advice += f", or have agents do a task again: `{REBUILD_COMMAND} --redo TASK`"
-    return _outdated_target_warning(target, f"because {target.rules.base} {reason}", advice, output)
+    return _build_outdated_target_warning(target, f"because {target.rules.base} {reason}", advice, output)
 
 
-def rebuild_request_warning(target: TargetBranchState) -> MergeWarning:
-    """Return the warning that a shared target has history that was removed from the base branch."""
+def build_rebuild_request_warning(target: TargetBranchState) -> MergeWarning:
+    """Build the warning that asks the user to request a rebuild, because a target branch that other people use has
+    history that was removed from the base branch.
+    """
     advice = f"To rebuild it on {target.rules.base}, with the work that you have not taken: `{REBUILD_COMMAND}`"
-    return _outdated_target_warning(target, "because other people may use it", advice)
+    return _build_outdated_target_warning(target, "because other people may use it", advice)
 
 
-def upgrade_needed_warning(target: TargetBranchState) -> MergeWarning:
+def build_upgrade_needed_warning(target: TargetBranchState) -> MergeWarning:
     """Return the warning that the cluster's statechart is too old to record a rebuild."""
     advice = (
         f"Upgrade the cluster, or discard the work that you have not taken: `swoosh target reset {target.base_tip}`"
     )
-    return _outdated_target_warning(target, "because that needs statechart 6", advice)
+    return _build_outdated_target_warning(target, "because that needs statechart 6", advice)
 
 
-def _outdated_target_warning(target: TargetBranchState, reason: str, advice: str, output: str = "") -> MergeWarning:
+def _build_outdated_target_warning(
+    target: TargetBranchState, reason: str, advice: str, output: str = ""
+) -> MergeWarning:
     text = (
         f"{target.branch} is not rebuilt on {target.rules.base}, {reason}. Agents go on with the old history, and "
         f"merging {target.branch} would bring back what you have removed"
@@ -101,7 +113,7 @@ def _outdated_target_warning(target: TargetBranchState, reason: str, advice: str
     return MergeWarning(MergerProblem.BASE_REWRITTEN, text, advice, output, commit=target.base_tip)
 
 
-def old_history_warning(target: TargetBranchState, refs: Sequence[str]) -> MergeWarning:
+def build_old_history_warning(target: TargetBranchState, refs: Sequence[str]) -> MergeWarning:
     """Return the warning that SWOOSH's ``refs`` still hold commits that the user has removed."""
     text = f"the history that you removed from {target.rules.base} is still held by {format_name_list(refs, 5)}"
     advice = "If it must be gone for good, as with a secret: `swoosh target prune`"

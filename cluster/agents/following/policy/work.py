@@ -1,7 +1,9 @@
-"""Splits the commits that only the target has into changes that can be applied to another base.
+"""Splits the commits that the target branch has and the user's branch lacks into changes that can be applied to another
+base.
 
-A task's change is the diff of its merge commit. A foreign commit, which somebody has put on the target directly, is a
-change too. The user's own commits never are, so a commit that they have dropped is not applied again.
+A task's change is the diff of its merge commit. A foreign commit, which somebody has put on the target branch directly,
+is a change too. The user's own commits never count as changes, so a commit that the user has dropped is not applied
+again.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ from swoosh.state import BoardTask, TakenWork, TaskState
 
 
 class WorkDoubt(StrEnum):
-    """A reason why SWOOSH cannot tell whether the user wants a change."""
+    """Says why SWOOSH cannot tell whether the user wants a change that is on the target branch."""
 
     REMOVED = "removed"
     PARTLY_TAKEN = "partly_taken"
@@ -27,7 +29,7 @@ class WorkDoubt(StrEnum):
 
     @property
     def reason(self) -> str:
-        """The reason as a clause for a message to the user."""
+        """Return the reason for the doubt, worded as a clause for a message to the user."""
         return {
             WorkDoubt.REMOVED: "you had this work, and have removed or altered it",
             WorkDoubt.PARTLY_TAKEN: "your branch has only a part of this work",
@@ -38,7 +40,7 @@ class WorkDoubt(StrEnum):
 
     @property
     def can_be_kept(self) -> bool:
-        """Whether a rebuild could apply the change as it is."""
+        """Return whether a change with this doubt can still be applied unchanged when the target branch is rebuilt."""
         return self not in (WorkDoubt.CONFLICT, WorkDoubt.GONE)
 
 
@@ -87,20 +89,24 @@ class BranchHistories:
 
     @cached_property
     def mainline(self) -> list[HistoryCommit]:
-        """The commits that only the target has, except those that came in through a submission."""
+        """Return the commits that only the target branch has, except the commits that came in through a task's
+        submission.
+        """
         return exclude_submitted_commits(self.ours)
 
     @cached_property
     def copies(self) -> dict[str, HistoryCommit]:
-        """The copy of each of the target's merges that a rewrite such as `git filter-branch` has made, by merge id."""
+        """Map the id of each task merge on the target branch to the copy that a history rewrite, such as `git
+        filter-branch`, has made of that merge.
+        """
         merges = {each.receipt: each for each in (*self.moved, *self.theirs) if each.task and each.receipt}
         return {each.id: merges[each.receipt] for each in self.mainline if each.task and each.receipt in merges}
 
     @cached_property
     def removed(self) -> list[str]:
-        """The oldest commits of the target that the user has dropped or rewritten.
+        """Return the oldest commits of the target branch that the user has dropped or rewritten.
 
-        All their descendants are outdated.
+        All descendants of those commits are outdated.
         """
         old = {each.id for each in self.mainline if each.id in self.dropped}
         for merge in self.mainline:
@@ -117,7 +123,9 @@ class BranchHistories:
 
 
 def exclude_submitted_commits(commits: Sequence[HistoryCommit]) -> list[HistoryCommit]:
-    """Return the last of these commits, and its ancestors except those that came in through a task's submission."""
+    """Return the last of ``commits`` and its ancestors among them, except the commits that came in through a task's
+    submission.
+    """
     reached = {each.id for each in commits[-1:]}
     for each in reversed(commits):
         if each.id in reached:
@@ -137,12 +145,16 @@ def list_ancestors(commits: Mapping[str, HistoryCommit], tip: str) -> list[Histo
 
 
 def list_taken_records(tasks: Mapping[str, BoardTask]) -> Iterator[tuple[str, TakenWork]]:
-    """Yield a task's id and the record for each time that the user has taken a copy of its work."""
+    """Yield a task's id and a ``TakenWork`` record for each time that the user has copied that task's work into
+    their branch.
+    """
     return ((name, each) for name, task in tasks.items() for each in task.taken or ())
 
 
-def list_open_work(histories: BranchHistories, tasks: Mapping[str, BoardTask], branch: str) -> list[TargetChange]:
-    """Return the changes that the user's ``branch`` is not known to have, in the order in which to apply them."""
+def list_untaken_changes(histories: BranchHistories, tasks: Mapping[str, BoardTask], branch: str) -> list[TargetChange]:
+    """Return the target branch's changes that the user's ``branch`` is not known to have, in the order in which to
+    apply them.
+    """
     by_id = {each.id: each for each in _list_target_changes(histories, tasks)}
     earlier = []
     for name, record in sorted(list_taken_records(tasks), key=lambda each: tasks[each[0]].since_ms):
@@ -192,7 +204,9 @@ def _list_target_changes(histories: BranchHistories, tasks: Mapping[str, BoardTa
 
 
 def _adjust_for_moved_target(work: Sequence[TargetChange], histories: BranchHistories) -> list[TargetChange]:
-    """Adjust the work to a target that the user has moved or rewritten, and append the commits they have added."""
+    """Return ``work`` adjusted to a target branch that the user has moved or rewritten, together with the commits
+    that the user has added to that branch.
+    """
     user_commits = {each.id for each in histories.theirs}
     moved = [each for each in exclude_submitted_commits(histories.moved) if each.id not in user_commits]
     positions = {each.id: position for position, each in enumerate(moved)}

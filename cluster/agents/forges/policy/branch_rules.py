@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from fnmatch import fnmatchcase
 
-_ALTERNATIVES = re.compile(r"\{([^{}]*)\}")
-_SPELLINGS_MAX = 256
+_BRACE_ALTERNATIVES_PATTERN = re.compile(r"\{([^{}]*)\}")
+_EXPANDED_PATTERNS_MAX = 256
 
 
 class UnreadableRules(Enum):
@@ -20,9 +20,9 @@ class UnreadableRules(Enum):
 
 @dataclass(frozen=True, slots=True)
 class RulesForbidden:
-    """Reports that the token may not read some rules of a branch.
+    """Reports that the token may not read some protection rules of a branch.
 
-    ``message`` tells the user so, and says what SWOOSH assumes and what they can do.
+    ``message`` explains this to the user, says what SWOOSH assumes instead, and names the permission to give the token.
     """
 
     unread: UnreadableRules
@@ -56,7 +56,7 @@ class BranchRules:
     forbidden: RulesForbidden | None = None
     may_require_other_checks: bool = False
 
-    def requires(self, check: str) -> bool:
+    def is_check_required(self, check: str) -> bool:
         """Return whether the check with this name must pass."""
         if not self.are_patterns:
             return check in self.required_checks
@@ -67,9 +67,9 @@ def _expand_pattern(pattern: str) -> list[str]:
     """Convert a glob pattern of Gitea into patterns for ``fnmatch``, which supports neither ``{a,b}`` nor escapes."""
     escaped = re.sub(r"\\(.)", lambda match: f"[{match[1]}]" if match[1] in "*?[" else match[1], pattern)
     done, pending = list[str](), [escaped]
-    while pending and len(done) < _SPELLINGS_MAX:
+    while pending and len(done) < _EXPANDED_PATTERNS_MAX:
         each = pending.pop()
-        if match := _ALTERNATIVES.search(each):
+        if match := _BRACE_ALTERNATIVES_PATTERN.search(each):
             pending += (each[: match.start()] + one + each[match.end() :] for one in match[1].split(","))
         else:
             done.append(each)

@@ -1,7 +1,8 @@
-"""Distinguishes SWOOSH's own comments from those of people, and reads the commands in people's comments.
+"""Distinguishes SWOOSH's own comments at a forge from those of people, and reads the commands in people's comments.
 
-The token often belongs to a person who also comments, so the author alone proves nothing. SWOOSH begins each comment
-with a hidden marker. Anybody can copy that, so callers must pass only comments whose authors have rights.
+The forge's token often belongs to a person who also comments, so a comment's author does not show whether SWOOSH wrote
+it. SWOOSH therefore begins each comment with a hidden marker. Anybody can copy the marker, so callers must pass only
+comments whose authors have write access.
 """
 
 from __future__ import annotations
@@ -12,35 +13,42 @@ from dataclasses import dataclass
 from cluster.agents.forges.policy.items import ForgeComment, ReviewComment
 from swoosh import limits
 
-_MARKER = re.compile(r"<!-- swoosh:([\w .:-]+) -->")
-_COMMAND = re.compile(r"\s*/swoosh(?![^\s:,])[\s:,]*(?P<retry>retry(?![^\s:,.!])[\s:,.!]*)?", re.IGNORECASE)
+_COMMENT_MARKER_PATTERN = re.compile(r"<!-- swoosh:([\w .:-]+) -->")
+_COMMENT_COMMAND_PATTERN = re.compile(
+    r"\s*/swoosh(?![^\s:,])[\s:,]*(?P<retry>retry(?![^\s:,.!])[\s:,.!]*)?", re.IGNORECASE
+)
 
 
-def add_marker(marker: str, text: str) -> str:
-    """Return the text with the hidden marker that identifies a comment of SWOOSH.
+def add_comment_marker(marker: str, text: str) -> str:
+    """Return ``text`` preceded by the hidden marker that identifies a comment written by SWOOSH.
 
-    ``marker`` says which comment it is, in letters, digits, spaces and ``.:-``.
+    ``marker`` names the specific comment, and may contain letters, digits, spaces and ``.:-``.
     """
     return f"<!-- swoosh:{marker} -->\n{text}"
 
 
-def parse_marker(comment: ForgeComment) -> str | None:
-    """Return the marker of a comment that SWOOSH has written, or None for any other, even a reply that quotes one."""
-    match = _MARKER.match(comment.text)
+def parse_comment_marker(comment: ForgeComment) -> str | None:
+    """Return the hidden marker of a comment that SWOOSH has written.
+
+    Return None for any other comment, even for a reply that quotes a comment of SWOOSH.
+    """
+    match = _COMMENT_MARKER_PATTERN.match(comment.text)
     return match[1] if match else None
 
 
 @dataclass(frozen=True, slots=True)
 class CommentCommand:
-    """A command in a comment: ``/swoosh`` or ``/swoosh retry``, and the ``text`` that follows it."""
+    """Holds the command in a forge comment, ``/swoosh`` or ``/swoosh retry``, and the ``text`` that follows the
+    command.
+    """
 
     is_retry: bool
     text: str
 
 
-def parse_command(comment: ForgeComment | ReviewComment) -> CommentCommand | None:
+def parse_comment_command(comment: ForgeComment | ReviewComment) -> CommentCommand | None:
     """Return the command with which a comment begins, or None if there is none."""
-    match = _COMMAND.match(comment.text)
+    match = _COMMENT_COMMAND_PATTERN.match(comment.text)
     return match and CommentCommand(bool(match["retry"]), comment.text[match.end() :].strip())
 
 

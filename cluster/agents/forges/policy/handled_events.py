@@ -6,6 +6,9 @@ from swoosh.state import BoardTask, HandledEvents
 
 
 def make_undated_event(task: BoardTask, event: str) -> dict[str, int]:
-    """Return the entry for an event that has no time at the forge. It gets the time of the newest handled event."""
+    """Return an entry for ``BoardTask.handled`` for an ``event`` that has no timestamp at the forge.
+
+    The entry gets the time of the task's newest handled event.
+    """
     handled = task.handled or HandledEvents()
     return {event: max([handled.before_ms, *handled.latest.values()])}

@@ -1,11 +1,11 @@
 """Defines the items of a forge, such as issues and pull requests, in one form for GitHub, GitLab and Gitea.
 
 Times are in milliseconds by the forge's clock, and are only compared with each other. The ``id`` of an event, a
-comment, a review or a check, such as ``comment-41``, is unique among all of these in a repository.
+comment, a review or a check, such as ``comment-41``, is unique among all such items in a repository.
 
-``updated_ms`` serves only to poll for changes. A forge's own timestamp of an item does not show a second change in the
-same second, or at GitLab a comment in the same minute. So ``updated_ms`` starts a few seconds before that timestamp,
-and advances from read to read until no change can be hidden any more.
+``updated_ms`` serves only to poll for changes. A forge's own timestamp of an item does not reveal a second change in
+the same second, or at GitLab a comment in the same minute. To catch such changes, ``updated_ms`` starts a few seconds
+before that timestamp, and advances with each read until no further change can share the timestamp.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from swoosh.state import PullState
 
 @dataclass(frozen=True, slots=True)
 class ForgeRepository:
-    """A repository at a forge, and what the token's ``user`` may do there.
+    """Describes a repository at a forge, and what the token's ``user`` may do there.
 
-    ``addresses`` are its clone URL, its page and its SSH address, as the forge gives them.
+    ``addresses`` holds the repository's clone URL, web page and SSH address, as the forge gives them.
     """
 
     url: str
@@ -33,7 +33,7 @@ class ForgeRepository:
 
 @dataclass(frozen=True, slots=True)
 class ForgeIssue:
-    """The current state of an issue at a forge. Its ``labels`` are in lower case."""
+    """Holds the current state of an issue at a forge. Its ``labels`` are in lower case."""
 
     number: int
     url: str
@@ -46,7 +46,7 @@ class ForgeIssue:
 
 
 class ForgeEventKind(Enum):
-    """The kind of an event at an issue or a pull request."""
+    """Says which kind of event has happened to an issue or a pull request."""
 
     LABELLED = auto()
     UNLABELLED = auto()
@@ -59,9 +59,10 @@ class ForgeEventKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ForgeEvent:
-    """An action of the user ``by`` on an issue or a pull request.
+    """Describes an action of the user ``by`` on an issue or a pull request.
 
-    Only events about a label have a ``label``. Only GitLab gives a ``reason``, for a removal from its merge queue.
+    Only events about a label have a ``label``. ``reason`` is set only when GitLab removes a pull request from its merge
+    queue.
     """
 
     id: str
@@ -74,9 +75,9 @@ class ForgeEvent:
 
 @dataclass(frozen=True, slots=True)
 class ForgeComment:
-    """A comment in the conversation of an issue or a pull request.
+    """Holds a comment in the conversation of an issue or a pull request.
 
-    Only at GitLab can it be part of a ``thread``, and only then is ``edited_ms`` set.
+    Only GitLab comments can be part of a ``thread``, and ``edited_ms`` is set only for comments in a thread.
     """
 
     id: str
@@ -89,7 +90,7 @@ class ForgeComment:
 
 @dataclass(frozen=True, slots=True)
 class ForgeConversation:
-    """The events and comments of an issue or a pull request, oldest first."""
+    """Holds the events and comments of an issue or a pull request, oldest first."""
 
     events: tuple[ForgeEvent, ...] = ()
     comments: tuple[ForgeComment, ...] = ()
@@ -97,13 +98,14 @@ class ForgeConversation:
 
 @dataclass(frozen=True, slots=True)
 class ForgePull:
-    """A pull request at a forge, from ``branch`` into ``base``.
+    """Describes a pull request at a forge, from ``branch`` into ``base``.
 
-    ``head`` is the branch's newest commit, or None if the forge no longer knows it. ``is_from_fork`` means that the
-    branch is in another repository.
+    ``head`` is the branch's newest commit, or None if the forge no longer knows that commit. ``is_from_fork`` means
+    that the branch is in another repository.
 
-    Once the request is merged, ``merged`` is the commit to which the base has moved: the merge commit, the squashed
-    commit, the last of the rebased commits, or ``head`` after a fast-forward. No forge says which of these it is.
+    Once the pull request is merged, ``merged`` is the commit to which the base branch has moved: the merge commit, the
+    squashed commit, the last of the rebased commits, or ``head`` after a fast-forward. No forge says which of these
+    cases applies.
     """
 
     number: int
@@ -122,7 +124,7 @@ class ForgePull:
 
 
 class ReviewKind(Enum):
-    """The verdict of a review."""
+    """Says whether a review approves a pull request, requests changes, or only comments."""
 
     APPROVED = auto()
     CHANGES_REQUESTED = auto()
@@ -131,9 +133,12 @@ class ReviewKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ForgeReview:
-    """A review that has been submitted and not dismissed. ``commit`` is the reviewed commit, if the forge names it.
+    """Holds a review of a pull request that has been submitted and not dismissed.
 
-    ``by_writer`` means that the forge confirms the author's right to approve the request. Only Gitea does that.
+    ``commit`` is the reviewed commit, if the forge names it.
+
+    ``by_writer`` means that the forge confirms the reviewer's right to approve the pull request. Only Gitea gives that
+    confirmation.
     """
 
     id: str
@@ -146,8 +151,11 @@ class ForgeReview:
 
 
 @dataclass(frozen=True, slots=True)
-class RangeStart:
-    """The first line of a comment's range. With ``removed``, the number refers to the file before the change."""
+class CommentRangeStart:
+    """Identifies the first line that a review comment covers.
+
+    If ``removed`` is set, the line number refers to the file before the change.
+    """
 
     line: int
     removed: bool = False
@@ -175,7 +183,7 @@ class ReviewComment:
     quote: str = ""
     removed: bool = False
     is_resolved: bool = False
-    start: RangeStart | None = None
+    start: CommentRangeStart | None = None
     thread: str | None = None
     edited_ms: int = 0
     is_optional: bool = False
@@ -183,14 +191,14 @@ class ReviewComment:
 
 @dataclass(frozen=True, slots=True)
 class ForgeReviews:
-    """The reviews of a pull request and their comments on lines, oldest first."""
+    """Holds the reviews of a pull request and their comments on lines, oldest first."""
 
     reviews: tuple[ForgeReview, ...] = ()
     comments: tuple[ReviewComment, ...] = ()
 
 
 class ForgeCheckState(Enum):
-    """The state of a CI check at the forge. A skipped check is neutral."""
+    """Says in which state a CI check at the forge is. A skipped check counts as neutral."""
 
     PENDING = auto()
     PASSED = auto()
@@ -208,7 +216,9 @@ class MayFail(Enum):
     NO = auto()
     YES = auto()
     NOT_YET_KNOWN = auto()
-    """GitHub shows this only when the job's workflow has ended."""
+    """It is not known yet whether the job may fail, because GitHub shows that only when the job's workflow has
+    ended.
+    """
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
 """Finds the part of a CI job's log that shows the error.
 
-The end of a log is rarely that part. After the failed step, a runner uploads files, prints the logs of services and
-cleans up. Within that step, many test runners continue for a long time after a failure.
+The error is rarely at the end of the log. After the failed step, a CI runner uploads files, prints the logs of services
+and cleans up. And within the failed step, many test runners continue for a long time after a failure.
 """
 
 from __future__ import annotations
@@ -10,38 +10,40 @@ import re
 
 from cluster.agents.policy.text import strip_terminal_effects
 
-LOG_CHARS = 64 << 10
-"""The maximum length of the log excerpt that a forge's client returns."""
-GAP = "[…]"
+LOG_EXCERPT_CHARS_MAX = 64 << 10
+"""Limits the length of the log excerpt that a forge's client returns."""
+OMISSION_MARK = "[…]"
 _SEARCHED_CHARS, _LINE_CHARS = 1 << 20, 400
 _LINES_BEFORE, _LINES_AFTER = 3, 6
-_ACTIONS_TIME = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ?", re.MULTILINE)
+_ACTIONS_TIMESTAMP_PATTERN = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ?", re.MULTILINE)
 _ACTIONS_STEP, _ACTIONS_ERROR, _ACTIONS_CLEANUP = "##[group]Run ", "##[error]", "Post job cleanup."
 _GITEA_FAILURE = "Failure - Main "
-_GITLAB_TIME = re.compile(r"^\d{4}-\d\d-\d\dT[\d:.]+Z \w\w[OE][ +]", re.MULTILINE)
+_GITLAB_TIMESTAMP_PATTERN = re.compile(r"^\d{4}-\d\d-\d\dT[\d:.]+Z \w\w[OE][ +]", re.MULTILINE)
 _GITLAB_SECTION = re.compile(r"section_(?:start|end):\d+:\S+\r?")
 _GITLAB_CLEANUP = re.compile(r"section_start:\d+:(?:after_script|\w+_on_failure|cleanup_file_variables)\b")
 _GITLAB_RESULT = re.compile(r"ERROR: Job failed.*")
-_ERROR = re.compile(
+_ERROR_LINE_PATTERN = re.compile(
     r"^\s{0,8}(?:--- FAIL|FAIL(?:ED|URE)?\b|ERROR\b|E {3}|not ok\b|panic:|Traceback |\[ERROR\]|##\[error\]|[✕✗✘●] )"
     r"|\berror(?:\[\w+\]| [A-Z]+\d+)?: |\w(?:Error|Exception): |\bpanicked at | FAILED$"
 )
 
 
 def extract_failed_steps(log: str) -> str:
-    """Return the failed steps from a log of GitHub Actions or Gitea Actions, or the whole log if it marks none."""
+    """Return the failed steps from a log of GitHub Actions or Gitea Actions, or an excerpt of the whole log if no
+    step is marked as failed.
+    """
     main = log.partition(_ACTIONS_CLEANUP)[0]
     marker = _ACTIONS_ERROR if _ACTIONS_ERROR in log else _GITEA_FAILURE
     first, *steps = (main if marker in main else log).split(_ACTIONS_STEP)
     failed = [_cut_after_marker(marker, each) for each in (first, *(f"Run {step}" for step in steps)) if marker in each]
-    return _clean_and_shorten(_ACTIONS_TIME.sub("", ("\n".join(failed) or log)[-_SEARCHED_CHARS:]))
+    return _clean_and_shorten_log(_ACTIONS_TIMESTAMP_PATTERN.sub("", ("\n".join(failed) or log)[-_SEARCHED_CHARS:]))
 
 
 def extract_failed_script(log: str) -> str:
     """Return the part of a GitLab job's log before the runner's cleanup, and the line with the job's result."""
     if cleanup := _GITLAB_CLEANUP.search(log):
         log = "\n".join((log[: cleanup.start()], *_GITLAB_RESULT.findall(log, cleanup.start())[-1:]))
-    return _clean_and_shorten(_GITLAB_SECTION.sub("", _GITLAB_TIME.sub("", log[-_SEARCHED_CHARS:])))
+    return _clean_and_shorten_log(_GITLAB_SECTION.sub("", _GITLAB_TIMESTAMP_PATTERN.sub("", log[-_SEARCHED_CHARS:])))
 
 
 def excerpt_log(text: str, chars: int) -> str:
@@ -51,13 +53,13 @@ def excerpt_log(text: str, chars: int) -> str:
     """
     if len(text) <= chars:
         return text
-    lines, kept, size = [_shorten_line(each) for each in text.split("\n")], set[int](), len(GAP)
+    lines, kept, size = [_shorten_line(each) for each in text.split("\n")], set[int](), len(OMISSION_MARK)
 
     def keep(number: int, most: int) -> bool:
         nonlocal size
         if number not in kept:
             is_apart = number - 1 not in kept and number + 1 not in kept
-            cost = len(lines[number]) + 1 + is_apart * (len(GAP) + 1)
+            cost = len(lines[number]) + 1 + is_apart * (len(OMISSION_MARK) + 1)
             if size + cost > most:
                 return False
             size += cost
@@ -68,7 +70,7 @@ def excerpt_log(text: str, chars: int) -> str:
     near_errors = (
         near
         for number, line in enumerate(lines)
-        if _ERROR.search(line)
+        if _ERROR_LINE_PATTERN.search(line)
         for near in (*range(number, number + _LINES_AFTER + 1), *range(number - 1, number - _LINES_BEFORE - 1, -1))
         if 0 <= near < len(lines)
     )
@@ -76,7 +78,7 @@ def excerpt_log(text: str, chars: int) -> str:
         for number in numbers:
             if not keep(number, most):
                 break
-    return "\n".join(lines[n] if n == 0 or n - 1 in kept else f"{GAP}\n{lines[n]}" for n in sorted(kept))
+    return "\n".join(lines[n] if n == 0 or n - 1 in kept else f"{OMISSION_MARK}\n{lines[n]}" for n in sorted(kept))
 
 
 def _cut_after_marker(marker: str, step: str) -> str:
@@ -85,10 +87,10 @@ def _cut_after_marker(marker: str, step: str) -> str:
     return step if end < 0 else step[:end]
 
 
-def _clean_and_shorten(log: str) -> str:
-    return excerpt_log("\n".join(filter(None, strip_terminal_effects(log).split("\n"))), LOG_CHARS)
+def _clean_and_shorten_log(log: str) -> str:
+    return excerpt_log("\n".join(filter(None, strip_terminal_effects(log).split("\n"))), LOG_EXCERPT_CHARS_MAX)
 
 
 def _shorten_line(line: str) -> str:
     half = _LINE_CHARS // 2
-    return line if len(line) <= _LINE_CHARS else f"{line[:half]}{GAP}{line[-half:]}"
+    return line if len(line) <= _LINE_CHARS else f"{line[:half]}{OMISSION_MARK}{line[-half:]}"

@@ -1,8 +1,8 @@
 """Decides which steps keep a task in sync with its issue.
 
-A step is due as long as the board lacks its effect, and each step names the events that it acts on. So it does not
-matter who takes it, how often it is tried, or whether a webhook was quicker. The caller takes the first step that the
-cluster has not refused, reads the board, and asks again.
+A step is due as long as the board lacks its effect, and each step names the forge events that it acts on. So it does
+not matter which helper takes the step, how often the step is tried, or whether a webhook was quicker. The caller takes
+the first step that the cluster has not refused, reads the board, and asks for the steps again.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from cluster.agents.forges.policy.comments import parse_command, parse_marker
+from cluster.agents.forges.policy.comments import parse_comment_command, parse_comment_marker
 from cluster.agents.forges.policy.handled_events import make_undated_event
 from cluster.agents.forges.policy.items import ForgeComment, ForgeEvent, ForgeEventKind
 from cluster.agents.issues.policy.issue_tasks import (
@@ -36,13 +36,16 @@ from swoosh.state import BoardTask, RequestKind, SteeringAction, TaskRules, Task
 
 ISSUE_GONE_REASON = "its issue was deleted or moved"
 COMMENT_BACKLOG_MAX = 10
-"""Of the comments that no agent has received yet, only this many of the newest are passed on."""
+"""Limits how many of an issue's comments that no agent has received yet are passed on.
+
+Only the newest comments are passed on.
+"""
 _EVENTS_PER_STEP_MAX = limits.FORGE_EVENTS_KEPT // 2
 _TRUNCATION_NOTICE = "\n[The rest of this comment is too long to be passed on.]"
 
 
 @dataclass(frozen=True, slots=True)
-class AddTask:
+class AddIssueTask:
     """Adds the issue to the board as a task."""
 
     title: str
@@ -53,7 +56,7 @@ class AddTask:
 
 @dataclass(frozen=True, slots=True)
 class EditTask:
-    """Gives the task the issue's current text."""
+    """Replaces the task's title and text with the issue's current title and text."""
 
     title: str
     text: str
@@ -62,9 +65,9 @@ class EditTask:
 
 @dataclass(frozen=True, slots=True)
 class SteerTask:
-    """Carries out the action that the person ``by`` asks for in these ``events``, or only records the events.
+    """Carries out the action that the forge user ``by`` requests in the forge ``events``.
 
-    A mere record names no person.
+    If the step only records the events as handled, ``by`` may be None.
     """
 
     action: SteeringAction
@@ -73,7 +76,7 @@ class SteerTask:
     text: str = ""
 
 
-IssueStep = AddTask | EditTask | SteerTask
+IssueStep = AddIssueTask | EditTask | SteerTask
 
 
 def decide_issue_steps(
@@ -82,12 +85,13 @@ def decide_issue_steps(
     """Yield the steps that are due for an issue and its task, the most urgent first.
 
     ``view`` is None if the issue was deleted or moved. ``is_pull_merged`` says that the task's pull request is merged,
-    by the forge or by a push of its change. Closing and reopening then wait until the board has that merge. Each
-    closing drops a task only once, so a person can retry it on the board.
+    by the forge or by a push of its change. In that case, a closing or reopening of the issue is handled only after the
+    board has recorded the merge. Each closing of the issue drops its task only once, so a person can retry the task on
+    the board.
     """
     if task is None:
         if view and view.is_text_approved and not view.counts_as_closed(None):
-            yield AddTask(view.issue.title, view.issue.text, view.issue.url, view.is_author_outsider)
+            yield AddIssueTask(view.issue.title, view.issue.text, view.issue.url, view.is_author_outsider)
         return
     if task.removed:
         return
@@ -123,14 +127,17 @@ def explain_text_too_long(step: IssueStep) -> str | None:
 
 
 def is_issue_sync_finished(task: BoardTask) -> bool:
-    """Return whether a finished task's issue need not be read again until somebody changes it."""
+    """Return whether the sync of a finished task's issue is complete, so that the issue need not be read again
+    until somebody changes it.
+    """
     return bool(task.removed) or read_latest_note(task, NoteTopic.END) == str(task.since_ms)
 
 
 def decide_final_step(view: IssueView | None, task: BoardTask | None) -> IssueStep | None:
-    """Return the step that marks the sync as finished.
+    """Return the step that marks the sync of a task's issue as finished, or None if that step is not due.
 
-    It is due when nothing is left to write, the task is finished, and its issue is closed or gone.
+    The step is due when the task is finished and its issue is closed or gone. Call this only when nothing is left to
+    write on the issue.
     """
     if task is None or not task.is_finished or (view and view.issue.is_open) or is_issue_sync_finished(task):
         return None
@@ -141,11 +148,11 @@ def decide_final_step(view: IssueView | None, task: BoardTask | None) -> IssueSt
 
 
 def is_kept_for_open_pull_request(view: IssueView, task: BoardTask) -> bool:
-    """Return whether the task is kept because it has an open pull request, and only a stranger has closed their own
-    issue.
+    """Return whether the task must not be dropped although its issue is closed, because the task has an open pull
+    request and only the issue's author, who has no write access, has closed the issue.
 
-    People with rights decide about such a task. So it also stays while the conversation does not show who closed the
-    issue.
+    Only people with write access decide about such a task. So the task is also kept while the issue's events do not
+    show who closed the issue.
     """
     if task.is_finished or not (task.open_pull_request and view.is_author_outsider and view.counts_as_closed(task)):
         return False
@@ -173,12 +180,12 @@ def _decide_close_and_reopen_steps(view: IssueView, task: BoardTask, *, may_drop
 
 
 def _should_retry_on_reopen(task: BoardTask, reopening: ForgeEvent) -> bool:
-    """Return whether the task was finished or stuck before its issue was reopened.
+    """Return whether reopening the issue should retry its task, which is so if the task was finished or stuck before
+    the ``reopening``. Otherwise a webhook may already have acted on the reopening.
 
-    If not, a webhook may already have acted on the reopening.
-
-    The forge's clock is compared with the log's only if nothing else shows the order. A merge at the forge may have
-    been reported long after it happened, but a helper that tracked the task would have handled an earlier reopening.
+    The forge's clock is compared with the log's clock only if nothing else shows the order. A merge at the forge may
+    have been recorded long after it happened, but a helper that tracked the task would already have handled a reopening
+    from before the merge.
     """
     if task.state == TaskState.DROPPED and task.note == CLOSED:
         return True
@@ -192,8 +199,11 @@ def _should_retry_on_reopen(task: BoardTask, reopening: ForgeEvent) -> bool:
 
 
 def is_edited_on_board(view: IssueView, task: BoardTask) -> bool:
-    """Return whether a person may have edited the task's text on the board, and the label has not been put on again
-    to replace that text.
+    """Return whether a person may have edited the task's text on the board, so that the issue's text must not overwrite
+    it.
+
+    Return False once the task label has been put on the issue again, which asks for the issue's text to replace the
+    task's text.
     """
     last = read_latest_note(task, NoteTopic.TEXT)
     return last != hash_title_and_text(task.title, task.text) and (
@@ -226,7 +236,9 @@ def _decide_text_steps(view: IssueView, task: BoardTask) -> Iterator[IssueStep]:
 
 
 def get_question_marker(task: BoardTask) -> str | None:
-    """Return the marker of the comment for the task's unanswered question, or None if it has no such question."""
+    """Return the hidden marker that identifies the issue comment for the task's unanswered question, or None if the
+    task has no unanswered question.
+    """
     match derive_awaiting_input_status(task):
         case EndedWithQuestion():
             return f"question {task.claims}"
@@ -246,12 +258,12 @@ def find_accepted_answer(view: IssueView, task: BoardTask) -> tuple[ForgeComment
     request, comments = task.request, view.conversation.comments
     answers = [each.answer for each in (task.answers or ())[-1:]]
     answers += [request.answer] if request and request.answer and not request.choices else []
-    questions = [each for each in view.swoosh_comments if (parse_marker(each) or "").startswith("question ")]
+    questions = [each for each in view.swoosh_comments if (parse_comment_marker(each) or "").startswith("question ")]
     steering = view.steering_comments
     for comment in comments[comments.index(questions[-1]) :] if questions else ():
         if (
             comment in steering
-            and task.has_handled(comment.id, comment.at_ms)
+            and task.has_handled_event(comment.id, comment.at_ms)
             and _extract_comment_text(comment) in answers
         ):
             return comment, _extract_comment_text(comment)
@@ -259,14 +271,15 @@ def find_accepted_answer(view: IssueView, task: BoardTask) -> tuple[ForgeComment
 
 
 def _decide_comment_steps(view: IssueView, task: BoardTask) -> Iterator[IssueStep]:
-    """Yield the steps for new comments.
+    """Yield the steps that pass an issue's new comments on to its task.
 
-    A finished task accepts only a retry, and other comments wait in case one comes.
+    A finished task accepts only a `/swoosh retry` comment. Its other comments stay unhandled, so that they are passed
+    on if the task is retried.
     """
-    new = [each for each in view.steering_comments if not task.has_handled(each.id, each.at_ms)]
+    new = [each for each in view.steering_comments if not task.has_handled_event(each.id, each.at_ms)]
     if task.is_finished:
         for comment in new:
-            command = parse_command(comment)
+            command = parse_comment_command(comment)
             if command and command.is_retry and view.issue.is_open and comment.at_ms > task.since_ms:
                 yield _convert_comment_to_step(view, task, comment)
     elif skipped := new[:-COMMENT_BACKLOG_MAX][:_EVENTS_PER_STEP_MAX]:
@@ -276,7 +289,7 @@ def _decide_comment_steps(view: IssueView, task: BoardTask) -> Iterator[IssueSte
 
 
 def _convert_comment_to_step(view: IssueView, task: BoardTask, comment: ForgeComment) -> SteerTask:
-    command, events = parse_command(comment), {comment.id: comment.at_ms}
+    command, events = parse_comment_command(comment), {comment.id: comment.at_ms}
     text = _extract_comment_text(comment)
     if command and command.is_retry:
         if task.state == TaskState.STUCK or task.is_finished:
@@ -293,7 +306,10 @@ def _is_posted_after_question(view: IssueView, task: BoardTask, comment: ForgeCo
 
 
 def _is_valid_answer(task: BoardTask, text: str) -> bool:
-    """Return whether the text answers the agent's question. If the agent offers choices, the text must name one."""
+    """Return whether ``text`` can answer the agent's question.
+
+    If the agent offers choices, the text must name one of those choices.
+    """
     choices = task.open_request.choices if task.open_request else ()
     return not choices or find_matching_choice(choices, text) is not None
 
@@ -302,7 +318,7 @@ def _extract_comment_text(comment: ForgeComment) -> str:
     """Return a comment's text as the log accepts it, without its command and secrets, and truncated if it is too
     long.
     """
-    command = parse_command(comment)
+    command = parse_comment_command(comment)
     whole = sanitize_text(command.text if command else comment.text).strip()
     return (
         whole
@@ -312,8 +328,8 @@ def _extract_comment_text(comment: ForgeComment) -> str:
 
 
 def _select_unhandled_events(task: BoardTask, *events: ForgeEvent | None) -> dict[str, int]:
-    return {each.id: each.at_ms for each in events if each and not task.has_handled(each.id, each.at_ms)}
+    return {each.id: each.at_ms for each in events if each and not task.has_handled_event(each.id, each.at_ms)}
 
 
 def _has_handled_all_events(task: BoardTask, events: Mapping[str, int]) -> bool:
-    return all(task.has_handled(event, at_ms) for event, at_ms in events.items())
+    return all(task.has_handled_event(event, at_ms) for event, at_ms in events.items())

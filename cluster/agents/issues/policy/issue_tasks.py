@@ -1,9 +1,9 @@
 """Holds the rules that webhooks and polling must agree on: which task belongs to an issue, and what closing the issue
-does to it.
+does to that task.
 
-Both also have to remember a few facts about an issue, and the log is their only lasting memory. A *note* keeps such a
-fact among the task's handled events, under an id such as ``note-text-0002-9f86d081``. The newest note of a topic
-counts.
+Webhooks and polling also have to remember a few facts about an issue, and the cluster's log is their only lasting
+memory. A *note* stores such a fact among the task's handled events, under an id such as ``note-text-0002-9f86d081``.
+Only the newest note on a topic applies.
 """
 
 from __future__ import annotations
@@ -27,10 +27,11 @@ def derive_issue_task_id(number: int | str) -> str:
 
 
 def qualify_issue_task_id(name: str, own: str, places: Sequence[str]) -> str:
-    """Return the id of an issue's task in a project whose repository has the normalized address ``own``.
+    """Return the task id for an issue: ``name`` itself, or ``name`` plus a hash if the issue is not in the project's
+    own repository.
 
-    ``places`` are the normalized addresses of the issue's repository. Other repositories use the same issue numbers, so
-    their ids get a hash.
+    ``own`` is the normalized address of the project's repository, and ``places`` are the normalized addresses of the
+    issue's repository. The hash is needed because different repositories use the same issue numbers.
     """
     if not places or not own or own in places:
         return name
@@ -43,17 +44,17 @@ class IssueCloseAction(Enum):
     KEEP = auto()
     DROP = auto()
     DROP_UNLESS_MERGED = auto()
-    """The merge of the task's pull request may have closed the issue.
+    """Drop the task unless its pull request is merged, since that merge may be what closed the issue.
 
-    Only the forge's API can tell, so webhooks keep the task.
+    Only the forge's API can tell whether the pull request is merged, so a webhook keeps the task.
     """
 
 
 def decide_close_action(task: BoardTask, rules: TaskRules) -> IssueCloseAction:
-    """Decide what happens to a task whose issue is closed.
+    """Decide whether a task is kept or dropped when its issue is closed.
 
-    Keep accepted work, unless people decide on it at the forge. Also keep the work of WHOOSH's callers, which nobody
-    has to review.
+    Keep accepted work, unless people decide about that work in a pull request at the forge. Also keep work that a
+    caller of WHOOSH's task routes has completed, because such work needs no review.
     """
     if task.is_finished or (task.is_completed_by_caller and not (task.commit and rules.delivery)):
         return IssueCloseAction.KEEP
@@ -65,7 +66,7 @@ def decide_close_action(task: BoardTask, rules: TaskRules) -> IssueCloseAction:
 def get_unmerged_pull_request(task: BoardTask) -> PullRequest | None:
     """Return the task's pull request, unless the log has recorded its merge.
 
-    People can reopen and merge one that is recorded as closed.
+    A pull request that is recorded as closed is returned too, because people can reopen and merge it.
     """
     return task.pull_request if task.pull_request and task.pull_request.state != PullState.MERGED else None
 
@@ -94,17 +95,17 @@ class NoteTopic(StrEnum):
     TEXT = "text"
     """Holds the hash of the text that the task last got from its issue.
 
-    If the task has another hash now, a person has edited it.
+    If the task's text has a different hash now, a person has edited the task on the board.
     """
     LABEL = "label"
-    """Holds a ``MissingLabelState``, or the hash of the issue's text when its label was put on again.
+    """Holds a ``MissingLabelState``, or the hash of the issue's text at the time when the task label was put on again.
 
-    Gitea's webhooks need it.
+    This note is needed because Gitea's webhooks do not say which label has changed.
     """
     END = "end"
-    """Holds the ``since_ms`` of a finished task whose issue has been synced to its end.
+    """Holds the ``since_ms`` of a finished task whose issue has been completely synced.
 
-    Any later event is a new change.
+    Any later event on the issue counts as a new change.
     """
 
 
@@ -113,7 +114,10 @@ class MissingLabelState(StrEnum):
 
     OTHER_LABELS = "others"
     NO_LABELS = "none"
-    """Gitea also shows no labels when a program has replaced all of them, whatever the new ones are."""
+    """The webhook showed no labels.
+
+    Gitea also shows no labels when a program has replaced all of an issue's labels, whatever the new labels are.
+    """
 
 
 def is_task_label_removed(task: BoardTask) -> bool:
@@ -124,9 +128,12 @@ def is_task_label_removed(task: BoardTask) -> bool:
 
 
 def build_label_note(task: BoardTask, labels: frozenset[str], releasing: frozenset[str], text: str) -> dict[str, int]:
-    """Build the note for a Gitea webhook that shows these ``labels`` and this text hash.
+    """Build the note that records whether a Gitea webhook shows the issue with or without a label that makes it a task.
 
-    Return an empty dict if nothing has changed.
+    Return an empty dict if that has not changed.
+
+    ``labels`` are the issue's labels, ``releasing`` are the labels that make an issue a task, and ``text`` is the hash
+    of the issue's text.
     """
     last = read_latest_note(task, NoteTopic.LABEL)
     if labels.isdisjoint(releasing):
@@ -139,9 +146,10 @@ def build_label_note(task: BoardTask, labels: frozenset[str], releasing: frozens
 
 
 def read_latest_note(task: BoardTask, topic: NoteTopic) -> str | None:
-    """Return the newest note on a topic.
+    """Return the value of the task's newest note on ``topic``.
 
-    Return None if there is none, or if hundreds of later events have pushed it out.
+    Return None if the task has no such note, or if hundreds of later events have pushed the note out of the task's
+    handled events.
     """
     return _find_newest_note(task, topic)[1]
 

@@ -1,13 +1,14 @@
-"""Holds everything that a helper has read about one issue, and derives from it who has rights.
+"""Holds everything that a helper has read about one issue, and derives from that data who has rights in the repository.
 
-All code that decides whose words reach an agent is here. In doubt, it must treat a person as a stranger.
+All code that decides whose words reach an agent is in this module. In doubt, the code must treat a person as having no
+rights.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.agents.forges.policy.comments import parse_marker
+from cluster.agents.forges.policy.comments import parse_comment_marker
 from cluster.agents.forges.policy.items import ForgeComment, ForgeConversation, ForgeEvent, ForgeEventKind, ForgeIssue
 from cluster.agents.issues.policy.issue_tasks import hash_title_and_text
 from swoosh.state import BoardTask
@@ -35,12 +36,12 @@ class IssueView:
 
     @property
     def is_labelled(self) -> bool:
-        """Return whether the issue has the label, regardless of who put it on."""
+        """Return whether the issue has the label that turns issues into tasks, regardless of who added that label."""
         return self.label in self.issue.labels
 
     @property
     def is_author_outsider(self) -> bool:
-        """Return whether the issue's author has no rights in the repository."""
+        """Return whether the issue's author lacks write access to the repository."""
         return self.issue.author not in self.writers
 
     @property
@@ -54,20 +55,29 @@ class IssueView:
 
     @property
     def trusted_label_event(self) -> ForgeEvent | None:
-        """Return the event that put the current label on, if a person with rights did that."""
+        """Return the event that added the task label which the issue now has, if a person with rights in the
+        repository added it. Otherwise return None.
+        """
         event = self._find_last_event(ForgeEventKind.LABELLED, ForgeEventKind.UNLABELLED, label=self.label)
         is_on = event is not None and event.kind is ForgeEventKind.LABELLED and self.is_labelled
         return event if event and is_on and self._actor_had_rights(event) else None
 
     @property
     def is_text_approved(self) -> bool:
-        """Return whether the issue's current text may become that of a task."""
+        """Return whether the issue's current text may become a task's text.
+
+        The issue must have the task label. Also, either its author has write access, or a person with rights added the
+        label and the text is unchanged since then.
+        """
         return self.is_labelled and (
             not self.is_author_outsider or (self.trusted_label_event is not None and self.is_unedited)
         )
 
     def needs_edit_history(self, task: BoardTask | None) -> bool:
-        """Return whether it matters if a stranger has edited the issue since the ``trusted_label_event``."""
+        """Return whether the forge must be asked if the issue was edited since the ``trusted_label_event``.
+
+        That matters only for an open issue whose author lacks write access, and whose text the task does not have yet.
+        """
         return self.issue.is_open and self.is_author_outsider and (task is None or self.differs_from_task(task))
 
     def has_activity_since(self, earlier: IssueView | None) -> bool:
@@ -92,15 +102,20 @@ class IssueView:
         return event if event and event.kind is ForgeEventKind.REOPENED else None
 
     def is_reopened_with_rights(self, task: BoardTask | None) -> bool:
-        """Return whether the ``reopen_event`` counts.
+        """Return whether the issue was reopened by a trusted person.
 
-        It does if a person with rights caused it, or if the task shows that the nodes trust the issue's author.
+        That is so if a person with rights in the repository caused the ``reopen_event``, or if the task is not marked
+        as coming from an outsider.
         """
         event = self.reopen_event
         return event is not None and (self._actor_had_rights(event) or (task is not None and not task.outside))
 
     def counts_as_closed(self, task: BoardTask | None) -> bool:
-        """Return whether the issue is closed, or only a stranger has reopened it and nobody has labelled it since."""
+        """Return whether SWOOSH treats the issue as closed.
+
+        That is so if the issue is closed. It is also so if only a person without rights has reopened the issue, and no
+        person with rights has labelled it since.
+        """
         if not self.issue.is_open:
             return True
         if self.reopen_event is None or self.is_reopened_with_rights(task):
@@ -109,9 +124,10 @@ class IssueView:
         return self.trusted_label_event not in events[events.index(self.reopen_event) :]
 
     def _actor_had_rights(self, event: ForgeEvent) -> bool:
-        """Return whether the person behind an event had rights.
+        """Return whether the person who caused a label or reopen ``event`` had rights in the repository.
 
-        Forges let nobody label or reopen another's issue without rights, but authors can do both with their own.
+        Forges require rights to label or reopen another person's issue, but let any author do both with their own
+        issue.
         """
         return not self.is_author_outsider or event.by not in (self.issue.author, "")
 
@@ -123,15 +139,28 @@ class IssueView:
 
     @property
     def steering_comments(self) -> list[ForgeComment]:
-        """Return the comments of people with rights, oldest first."""
-        return [each for each in self.conversation.comments if each.by in self.writers and parse_marker(each) is None]
+        """Return the comments that may steer the agent, oldest first.
+
+        Those are the comments of people with write access, except SWOOSH's own comments.
+        """
+        return [
+            each
+            for each in self.conversation.comments
+            if each.by in self.writers and parse_comment_marker(each) is None
+        ]
 
     @property
     def swoosh_comments(self) -> list[ForgeComment]:
-        """Return SWOOSH's comments, oldest first. Ignore a stranger's comment that copies a marker."""
+        """Return SWOOSH's own comments, oldest first.
+
+        Ignore a comment in which a person without write access has copied SWOOSH's hidden marker.
+        """
         trusted = (each for each in self.conversation.comments if each.by in self.writers or each.by == self.user)
-        return [each for each in trusted if parse_marker(each)]
+        return [each for each in trusted if parse_comment_marker(each)]
 
     def find_swoosh_comment(self, marker: str) -> ForgeComment | None:
-        """Return SWOOSH's comment with this marker. If two helpers have each posted one, return the older."""
-        return next((each for each in self.swoosh_comments if parse_marker(each) == marker), None)
+        """Return SWOOSH's comment with the hidden ``marker``, or None.
+
+        If two helpers have each posted such a comment, return the older comment.
+        """
+        return next((each for each in self.swoosh_comments if parse_comment_marker(each) == marker), None)

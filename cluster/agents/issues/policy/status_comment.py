@@ -1,9 +1,9 @@
-"""Decides what SWOOSH writes on an issue: one status comment, and a comment for each question of an agent and its
+"""Decides what SWOOSH writes on an issue: one status comment, and a comment for each question of an agent and for its
 answer.
 
-The status comment is edited in place, which notifies nobody. That is why a question gets its own comment. The text
-follows from the board and the issue alone, and has no times, usage or activity. So all helpers write the same text, and
-only when something has changed.
+The status comment is edited in place, which notifies nobody. So a question gets its own comment, which does notify
+people. The text depends only on the board and the issue, and has no times, usage or activity. So all helpers write the
+same text, and write only when something has changed.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from cluster.agents.forges.policy.comments import add_marker
+from cluster.agents.forges.policy.comments import add_comment_marker
 from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.issues.policy import decision
 from cluster.agents.issues.policy.issue_tasks import can_change_task_text, is_merged_at_forge
@@ -21,7 +21,7 @@ from cluster.agents.policy.inert_text import format_safe_block_quote, sanitize_f
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import (
     AgentWorking,
-    Approved,
+    ApprovedByCouncil,
     AwaitingForgeMerge,
     BeingChecked,
     CompletedWithoutMerge,
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from swoosh.client.tasks import BoardSnapshot
 
 STATUS = "status"
-"""This marker identifies the status comment."""
+"""Is the hidden marker that identifies SWOOSH's status comment on an issue."""
 _QUOTED_ANSWER_CHARS_MAX = 600
 _WRITE_ACCESS_NOTICE = "Only comments by people with write access count."
 
@@ -64,8 +64,10 @@ class RefusedIssueStep:
 
 
 @dataclass(frozen=True, slots=True)
-class PostComment:
-    """Posts an agent's question, or the text that was taken as its answer."""
+class PostIssueComment:
+    """Posts a new comment on an issue, with an agent's question or with the text that was taken as the answer to
+    that question.
+    """
 
     text: str
     marker: str
@@ -73,7 +75,9 @@ class PostComment:
 
 @dataclass(frozen=True, slots=True)
 class WriteStatusComment:
-    """Gives the status ``comment`` this text, or posts the text if there is no such comment."""
+    """Replaces the text of the issue's status ``comment`` with ``text``, or posts a new status comment if
+    ``comment`` is None.
+    """
 
     text: str
     comment: ForgeComment | None
@@ -84,26 +88,28 @@ class CloseIssue:
     """Closes an issue that the merge of its pull request has left open."""
 
 
-IssueWrite = PostComment | WriteStatusComment | CloseIssue
+IssueWrite = PostIssueComment | WriteStatusComment | CloseIssue
 
 
 def decide_issue_writes(
     view: IssueView, name: str, board: BoardSnapshot, refusals: Sequence[RefusedIssueStep] = ()
 ) -> Iterator[IssueWrite]:
-    """Yield the writes that are due at an issue once all its steps are taken, except the steps in ``refusals``."""
+    """Yield the comments and other writes that are due on an issue, assuming that all its due steps have been taken
+    on the board, except the refused steps in ``refusals``.
+    """
     task, shown = board.tasks.get(name), view.find_swoosh_comment(STATUS)
     if task and (marker := decision.get_question_marker(task)) and not view.find_swoosh_comment(marker):
         paragraphs = ("**SWOOSH: the agent has a question.**", *_format_question(task))
-        yield PostComment(add_marker(marker, "\n\n".join(paragraphs)), marker)
+        yield PostIssueComment(add_comment_marker(marker, "\n\n".join(paragraphs)), marker)
     if (
         task
         and (answer := decision.find_accepted_answer(view, task))
         and not view.find_swoosh_comment(taken := f"answer {answer[0].id}")
     ):
-        yield PostComment(add_marker(taken, _format_answer_confirmation(*answer)), taken)
+        yield PostIssueComment(add_comment_marker(taken, _format_answer_confirmation(*answer)), taken)
     is_removed = task and task.removed  # it cannot record which helper posts a new comment
     if shown or (view.issue.is_open and (task or view.is_labelled) and not is_removed):
-        text = add_marker(STATUS, "\n\n".join(_format_status_paragraphs(view, name, board, refusals)))
+        text = add_comment_marker(STATUS, "\n\n".join(_format_status_paragraphs(view, name, board, refusals)))
         if shown is None or shown.text.split() != text.split():  # forges change line ends
             yield WriteStatusComment(text, shown)
     if task and view.issue.is_open and is_merged_at_forge(task) and not decision.is_issue_sync_finished(task):
@@ -111,8 +117,11 @@ def decide_issue_writes(
 
 
 def get_new_comment_marker(write: IssueWrite) -> str | None:
-    """Return the marker of the comment that a write adds. Return None if the write can be repeated without harm."""
-    if isinstance(write, PostComment):
+    """Return the marker of the new comment that ``write`` would post.
+
+    Return None if the write posts no new comment, and so can be repeated without harm.
+    """
+    if isinstance(write, PostIssueComment):
         return write.marker
     return STATUS if isinstance(write, WriteStatusComment) and write.comment is None else None
 
@@ -167,7 +176,7 @@ def _format_headline(task: BoardTask, found: TaskStatus) -> str:
             return "this waits for an answer"
         case InReview() | PlanProposed():
             return f"{agent} has done this, and the work is in review"
-        case Approved():
+        case ApprovedByCouncil():
             return f"the work of {agent} is approved"
         case AwaitingForgeMerge(is_draft=True):
             return f"the pull request with the work of {agent} is a draft that waits for other tasks"
@@ -184,9 +193,9 @@ def _format_headline(task: BoardTask, found: TaskStatus) -> str:
 
 
 def _format_status_detail(found: TaskStatus) -> str | None:
-    """Say why the task waits or was dropped.
+    """Return the text that says why the task waits or was dropped, or None if there is nothing to add.
 
-    Leave out the command for which an agent wants permission, since the page is public.
+    Leave out the command for which an agent wants permission, since the issue's page may be public.
     """
     match found:
         case RunningAgentAsks() | AwaitingForgeMerge():
@@ -247,7 +256,7 @@ def _format_advice(view: IssueView, name: str, task: BoardTask, found: TaskStatu
                 "To have the work changed, review the pull request. Comments here reach an agent only together "
                 "with such a review."
             )
-        case InReview() | Approved() | QueuedForMerge() | MergeDelayed():
+        case InReview() | ApprovedByCouncil() | QueuedForMerge() | MergeDelayed():
             return "Comments here reach an agent only if the work is sent back."
         case _:
             return f"Comment to tell the agent something, or close the issue to drop the task. {_WRITE_ACCESS_NOTICE}"

@@ -20,7 +20,10 @@ class Removability(StrEnum):
 
     UNNEEDED = "unneeded"
     UNMERGED = "unmerged"
-    """Nothing uses the item, but it may be the only copy of some work. It is removed only if the user asks for that."""
+    """Nothing uses the item, but it may be the only copy of some work.
+
+    It is removed only if the user explicitly asks to remove unmerged work.
+    """
     KEPT = "kept"
 
 

@@ -1,4 +1,5 @@
-"""Lists what SWOOSH stores on this machine for other repositories: missing ones, and the clones of `swoosh helper`.
+"""Lists what SWOOSH stores on this machine for other repositories: the folders of repositories that no longer exist,
+and the clones of `swoosh helper`.
 
 A repository that seems to be missing may only have been moved, or be on a disk that is not mounted. So the workspaces
 of its agents count as unmerged work.
@@ -21,7 +22,9 @@ from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.runtime.clock import Clock
 
 UNUSED_CLONE_RETENTION_DAYS = 30
-"""A clone in which no merger works is kept this long after its last change, since its helper may only be paused."""
+"""Sets for how many days after its last change an idle clone of `swoosh helper` is kept, since the helper may only
+be paused.
+"""
 _SECONDS_PER_DAY = 24 * 3600
 
 
@@ -74,9 +77,11 @@ def _infer_home(folder: Path) -> Home:
 
 
 def find_external_folders(folder: Path) -> list[Path]:
-    """Find the folders outside a repository that belong to it. Their names end with digits derived from its path.
+    """Find the workspace and cache folders outside a repository that belong to its ``.git/swoosh`` ``folder``.
 
-    There are several if `swoosh up` has run in several of its worktrees.
+    Their names end with digits derived from the repository's path.
+
+    There are several such folders if `swoosh up` has run in several worktrees of the repository.
     """
     digits = _infer_home(folder).cache_folder.name.rpartition("-")[2]
     own_roots = {root for root in list_workspace_roots() if root.is_dir() and root.stat().st_uid == os.geteuid()}

@@ -1,8 +1,8 @@
 """Lists the refs that hold agents' work in the user's repository, and finds out which of them are merged.
 
-Work counts as merged if its commit, or a commit with exactly its files, is on a branch other than those of tasks and of
-discarded work. Equal files are not enough if the work is only in a ref's earlier commits, as after a revert or `git
-stash --include-untracked`. Branches on a remote are left alone, since they take no space here.
+Work counts as merged if its commit, or a commit with exactly its files, is on a branch other than the branches of tasks
+and of discarded work. Equal files are not enough if the work exists only in a ref's earlier commits, as after a revert
+or `git stash --include-untracked`. Branches on a remote are left alone, since they take no space on this machine.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ class WorkRefInventory:
         }
 
     async def group_into_items(self, finished: Collection[str]) -> list[CleanupItem]:
-        """Group the refs into items by whether their task is among the ``finished`` ones, and whether their work is
+        """Group the refs into cleanup items, by whether a ref's task is in ``finished`` and whether its work is
         merged.
         """
         groups: dict[Removability, list[WorkRef]] = {use: [] for use in Removability}

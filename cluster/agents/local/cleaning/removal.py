@@ -32,12 +32,10 @@ async def list_cleanup_items(home: Home | None, clock: Clock, say: Callable[[str
 
 
 async def remove_agreed_items(home: Home | None, clock: Clock, agreed: Collection[CleanupItem]) -> CleanupResult:
-    """Remove the parts of the ``agreed`` items that are still removable.
+    """Remove those parts of the cleanup items that the user has ``agreed`` to and that are still removable.
 
-    Agents may have continued while the user was deciding.
-
-    Raises:
-        GitError, OSError: the repository cannot be read.
+    The items are listed again first, because agents may have continued while the user was deciding. Raise ``GitError``
+    or ``OSError`` if the repository cannot be read.
     """
     allowed, size, failures = {(item.use, part) for item in agreed for part in item.parts}, 0, []
     for item in await list_cleanup_items(home, clock, lambda _: None):

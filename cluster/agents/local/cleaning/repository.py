@@ -1,7 +1,7 @@
 """Lists what SWOOSH stores for one repository. Nothing here removes the cluster's data or a key.
 
-The board says which tasks are finished. While the cluster is stopped, git's history is used instead, which shows only
-the merged ones.
+The board says which tasks are finished. While the cluster is stopped, git's history is used instead, so only merged
+tasks count as finished.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from cluster.agents.checks import caches, output
-from cluster.agents.connecting import is_stopped, open_client
+from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
@@ -24,7 +24,7 @@ from cluster.agents.local.cleaning.items import CleanupItem, Removability, build
 from cluster.agents.local.cleaning.machine import find_external_folders
 from cluster.agents.local.cleaning.refs import WorkRefInventory
 from cluster.agents.local.files import up_log_path
-from cluster.agents.names import is_locked, names_in_use, try_lock, try_lock_name
+from cluster.agents.names import is_locked, list_agent_names_in_use, try_lock, try_lock_agent_name
 from cluster.agents.workspace import prepared, tool_caches
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.old_worktrees import find_old_worktrees
@@ -40,7 +40,7 @@ BOARD_READ_TIMEOUT_SECONDS = 5.0
 
 @dataclass(frozen=True, slots=True)
 class _TaskCompletion:
-    """Holds the tasks that are certainly finished, and whether any unfinished ones are known."""
+    """Holds the ids of the tasks that are certainly finished, and whether any task is known to be unfinished."""
 
     finished: set[str]
     has_unfinished: bool
@@ -75,7 +75,7 @@ async def list_repository_items(home: Home, clock: Clock, say: Callable[[str], N
         *_list_cache_items(home),
     ]
     found += await work.group_into_items(finished)
-    listed = {home.folder / "logs", output.output_folder(home), up_log_path(home)}
+    listed = {home.folder / "logs", output.get_check_output_folder(home), up_log_path(home)}
     return [
         *found,
         build_files_item("the cluster's data, keys and settings", Removability.KEPT, {*home.folder.glob("*")} - listed),
@@ -86,8 +86,8 @@ async def _try_read_board(home: Home) -> BoardSnapshot | None:
     """Read the board. Return None if the repository has no cluster, or the cluster does not respond."""
     with suppress(ClientError, OSError, ValueError):
         member = home.membership()
-        if not is_stopped(home) and not all(map(is_closed_local_port, member.endpoints)):
-            async with open_client(home, home.key(), Policy(budget=BOARD_READ_TIMEOUT_SECONDS)) as client:
+        if not are_own_nodes_stopped(home) and not all(map(is_closed_local_port, member.endpoints)):
+            async with open_repository_client(home, home.key(), Policy(budget=BOARD_READ_TIMEOUT_SECONDS)) as client:
                 return await Board(client, member.project).read()
     return None
 
@@ -103,10 +103,14 @@ def _list_workspace_items(home: Home, clock: Clock) -> Iterator[CleanupItem]:
     records, agents = WorkspaceRecordStore(home), home.folder / "agents"
     folders: dict[bool, list[Path]] = {True: [], False: []}
     for record in records:
-        lock = try_lock_name(agents, record.agent) if record.agent else try_lock(records.lock_file_path(record.folder))
+        lock = (
+            try_lock_agent_name(agents, record.agent)
+            if record.agent
+            else try_lock(records.lock_file_path(record.folder))
+        )
         folders[_release_if_acquired(lock)] += [record.folder, record.scratch]
     for old in find_old_worktrees(home):
-        folders[_release_if_acquired(try_lock_name(agents, old.agent))].append(old.folder)
+        folders[_release_if_acquired(try_lock_agent_name(agents, old.agent))].append(old.folder)
     yield build_files_item(
         "abandoned workspaces, once their work is saved",
         Removability.UNNEEDED,
@@ -117,16 +121,19 @@ def _list_workspace_items(home: Home, clock: Clock) -> Iterator[CleanupItem]:
 
 
 def _release_if_acquired(lock: int | None) -> bool:
-    """Release a lock that was taken only as a test. Return whether it had been acquired."""
+    """Release a ``lock`` that was taken only to test whether it is free.
+
+    Return whether the lock had been acquired, which means that it was free.
+    """
     if lock is not None:
         os.close(lock)
     return lock is not None
 
 
 async def _recover_workspaces(home: Home, clock: Clock, _: list[str]) -> None:
-    """Recover abandoned workspaces, as the next start of an agent would.
+    """Save and delete abandoned workspaces, as the next start of an agent would.
 
-    Each is saved in the sandbox that it was created with.
+    Each workspace is saved inside the sandbox that it was created with.
     """
     if left := await GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF)).recover([]):
         raise OSError("; ".join(left))
@@ -152,7 +159,9 @@ def _list_log_items(home: Home, finished: set[str]) -> Iterator[CleanupItem]:
 
 
 async def _truncate_files(paths: list[str]) -> None:
-    """Truncate log files. Unlike deleting them, this does no harm to a program that has just opened one."""
+    """Truncate log files. Unlike deleting a file, truncating does no harm to a program that has just opened that
+    file.
+    """
     for path in paths:
         os.truncate(path, 0)
 
@@ -169,7 +178,7 @@ def _list_check_output_items(home: Home, progress: _TaskCompletion) -> Iterator[
 
 def _is_repository_in_use(home: Home) -> bool:
     """Return whether agents or checks may be running."""
-    return home.is_up or bool(names_in_use(home.folder / "agents")) or is_locked(home.merge_lock)
+    return home.is_up or bool(list_agent_names_in_use(home.folder / "agents")) or is_locked(home.merge_lock)
 
 
 def remove_empty_folders(home: Home) -> None:
@@ -181,12 +190,13 @@ def remove_empty_folders(home: Home) -> None:
 
 
 def _list_cache_items(home: Home) -> Iterator[CleanupItem]:
-    """List the caches.
+    """List the repository's caches as cleanup items.
 
-    Keep downloads while agents or checks may be running: environments refer to them, and Codex cannot fetch them again.
+    Keep the downloads of package managers while agents or checks may be running, because installed environments refer
+    to those downloads, and Codex has no network to fetch them again.
     """
     kinds = (
-        ("caches of the check", caches.FOLDER, Removability.UNNEEDED),
+        ("caches of the check", caches.CACHE_STORAGE_FOLDER, Removability.UNNEEDED),
         ("prepared workspaces", prepared.SETUP_CACHE_FOLDER_NAME, Removability.UNNEEDED),
         (
             "downloads and caches of package managers",
@@ -200,8 +210,9 @@ def _list_cache_items(home: Home) -> Iterator[CleanupItem]:
 
 
 async def _remove_caches(paths: list[str]) -> None:
-    """Delete the caches. Move each aside first, so that a check which starts meanwhile never sees a half-deleted
-    one.
+    """Delete the cache folders.
+
+    Rename each folder first, so that a check which starts meanwhile never sees a half-deleted cache.
     """
     for path in map(Path, paths):
         aside = mkdtemp(prefix=f"{path.name.partition('-')[0]}-removing-", dir=path.parent)

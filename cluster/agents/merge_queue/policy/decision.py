@@ -22,17 +22,24 @@ from swoosh import limits
 from swoosh.state import Check, CheckPurpose
 
 BATCH_MAX = limits.MERGE_BATCH_MAX
-_ASSUMED_GOOD = 10
-"""This many passed submissions are assumed in addition, so that one early failure does not shrink batches to one."""
+_ASSUMED_PASSED_SUBMISSIONS = 10
+"""Is the number of passed submissions that is added to the real count when the batch size is chosen, so that one
+early failure does not shrink batches to a single submission.
+"""
 _BATCH_FRACTION = 0.7
-"""About ln 2. A batch with this fraction of the submissions between two bad ones passes about every second time, and a
-check gives the most information when both results are equally likely.
+"""Is the batch size as a fraction of the average number of good submissions between two bad submissions.
+
+The value is about ln 2, so a batch passes about every second time. A check gives the most information when both results
+are equally likely.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class MergeCandidate:
-    """A submission, merged on top of the target and the candidates before it. ``checks`` are those of its task."""
+    """Holds a submission that is merged on top of the target branch and the candidates before it.
+
+    ``checks`` are the recorded checks of the submission's task.
+    """
 
     task: str
     tree: str
@@ -41,52 +48,61 @@ class MergeCandidate:
 
 @dataclass(frozen=True, slots=True)
 class CheckBatch:
-    """The decision to check the first ``size`` candidates together."""
+    """Is the merge queue's decision to check the first ``size`` candidates together."""
 
     size: int
 
 
 @dataclass(frozen=True, slots=True)
 class CheckTarget:
-    """The decision to check the target by itself."""
+    """Is the merge queue's decision to check the target branch by itself, without any submission."""
 
 
 @dataclass(frozen=True, slots=True)
 class MergeBatch:
-    """The decision to merge the first ``size`` candidates, which have passed ``check``, into the target."""
+    """Is the merge queue's decision to merge the first ``size`` candidates, which have passed ``check``, into the
+    target branch.
+    """
 
     size: int
     check: Check
 
 
 @dataclass(frozen=True, slots=True)
-class BlameFirst:
-    """The decision to send the first candidate back as failed. ``check`` is its last failed check."""
+class BlameFirstCandidate:
+    """Is the merge queue's decision to send the first candidate back as failed.
+
+    ``check`` is that candidate's last failed check.
+    """
 
     check: Check
 
 
 @dataclass(frozen=True, slots=True)
 class TargetBroken:
-    """The decision to wait, because the target fails the check by itself and no submission fixes it."""
+    """Is the merge queue's decision to wait, because the target branch fails the check by itself and no submission
+    fixes it.
+    """
 
 
-QueueDecision = CheckBatch | CheckTarget | MergeBatch | BlameFirst | TargetBroken
+QueueDecision = CheckBatch | CheckTarget | MergeBatch | BlameFirstCandidate | TargetBroken
 
 
 def choose_batch_size(results: RecordedCheckResults) -> int:
     """Return how many submissions to check together. The number grows with passes, and shrinks with failures."""
     batches = [each for each in results.checks if each.purpose == CheckPurpose.BATCH]
     failed_alone = Counter(each.tree for each in batches if each.tasks == 1 and not each.passed)
-    bad = sum(results.has_failed(tree) for tree in failed_alone)
-    good = sum(each.tasks for each in batches if each.passed) + _ASSUMED_GOOD
+    bad = sum(results.has_tree_failed_repeatedly(tree) for tree in failed_alone)
+    good = sum(each.tasks for each in batches if each.passed) + _ASSUMED_PASSED_SUBMISSIONS
     return max(1, min(BATCH_MAX, round(_BATCH_FRACTION * good / bad))) if bad else BATCH_MAX
 
 
 def count_candidates_needed(results: RecordedCheckResults, next_checks: Sequence[Check]) -> int:
-    """Return how many candidates ``decide_queue_step`` needs, given the checks of the next submission.
+    """Return how many merge candidates must be prepared for ``decide_queue_step``, given the recorded checks of the
+    next submission.
 
-    A submission that was checked before may be part of a tree that has passed, or of one that is being bisected.
+    A submission that was checked before needs a full batch, because it may be part of a batch that has passed, or of a
+    batch that is being bisected.
     """
     if results.is_target_broken:
         return 1
@@ -131,8 +147,8 @@ def _decide_after_failure(first: MergeCandidate, results: RecordedCheckResults) 
     passes = [
         each for each in results.list_tree_checks(results.target) if each.passed and each.number > failures[0].number
     ]
-    if not passes or not results.has_passed(results.target):
+    if not passes or not results.has_tree_passed(results.target):
         return CheckTarget()
     # Otherwise the failure was that of an earlier submission with the same files, and its cause may be gone.
     is_own = failures[-1] in first.checks
-    return BlameFirst(failures[-1]) if is_own and failures[-1].number > passes[0].number else CheckBatch(1)
+    return BlameFirstCandidate(failures[-1]) if is_own and failures[-1].number > passes[0].number else CheckBatch(1)

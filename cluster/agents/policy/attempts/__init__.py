@@ -1,1 +1,3 @@
-"""Decides what the agents of a pool do next, when a running one must stop, and how an attempt or a review has ended."""
+"""Decides what the agents of a pool do next, when a running agent must stop, and how an attempt or a review has
+ended.
+"""

@@ -17,9 +17,10 @@ _QUESTION_DETAIL_CHARS_MAX = 1_000
 
 
 def iter_redacted_requests(request: AgentInputRequest) -> Iterator[AgentInputRequest]:
-    """Yield versions of the request that the board may accept, each with less of the agent's own text.
+    """Yield versions of an agent's request to try on the board, each with less of the agent's own text than the
+    previous version.
 
-    The choices keep their order.
+    The later versions serve in case the nodes' policy refuses that text. The choices keep their order in every version.
     """
     choices = tuple(
         Choice(
@@ -41,9 +42,9 @@ def iter_redacted_requests(request: AgentInputRequest) -> Iterator[AgentInputReq
 
 
 def translate_answer_for_agent(request: AgentInputRequest, shown: AgentInputRequest, answer: str) -> str:
-    """Map a person's answer to the ``shown`` request back to the agent's own choice id.
+    """Convert a person's ``answer`` to the choice id that the agent used in its original ``request``.
 
-    Return any other answer unchanged.
+    ``shown`` is the redacted request that the person saw. Return an answer that is not one of its choice ids unchanged.
     """
     ids = {each.id: own.id for each, own in zip(shown.choices, request.choices, strict=False)}
     return ids.get(answer, answer)
@@ -70,9 +71,10 @@ def _clean_choice_text(words: str) -> str:
 
 
 def _truncate_detail(detail: str) -> str:
-    """Clean and truncate the detail of a request.
+    """Sanitize the detail text of an agent's request, and truncate it to the board's limit.
 
-    Mark a truncation, because a person who allows a command must know if they have not seen all of it.
+    Append a note if text was cut off, because a person who allows a command must know that they have not seen the whole
+    command.
     """
     cleaned, note = text.sanitize_text(detail), "\n[The rest is cut off. The transcript has it.]"
     fits = len(cleaned) <= limits.TEXT_CHARS_MAX

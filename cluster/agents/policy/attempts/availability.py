@@ -1,16 +1,17 @@
-"""Tracks whether an agent command can work now.
+"""Tracks whether the command that starts a coding agent can work now.
 
 It decides when the agents pause for a cooldown, and when an error is the task's fault.
 
-A known cause, such as a usage limit, pauses all agents with that command: until the reset if the agent named one, and
-otherwise for twice as long each time. An error without a known cause may be the command's or the task's. At first it
-does not count as a failed attempt, and other tasks go ahead. If the command works with those and fails again with this
-one, the task is at fault.
+A known cause, such as a usage limit, pauses all agents with that command. The pause lasts until the limit's reset time
+if the agent reported that time, and otherwise doubles each time. An error without a known cause may come from the
+command or from the task. At first such an error does not count as a failed attempt, and other tasks go ahead. If the
+command works with other tasks and then fails again with the same task, the task is at fault.
 
-A command that fails with one task after the other is probably broken. If it has never succeeded, its agents stop.
-Otherwise they pause after each further failure, so that they cannot use up the retries of a whole board in one night.
+A command that fails with one task after the other is probably broken. If the command has never succeeded, its agents
+stop. Otherwise they pause after each further failure, so that they cannot use up the retries of a whole board in one
+night.
 
-A restart forgets all this, and one more run is needed to find it out again.
+This state is kept only in memory, so after a restart it takes one more run to detect a problem again.
 """
 
 from __future__ import annotations
@@ -26,18 +27,26 @@ from swoosh.state import AttemptCause, AttemptOutcome
 
 COOLDOWN_MS_FIRST, COOLDOWN_MS_MAX = 10_000, 1_800_000
 LIMIT_RESET_MARGIN_MS = 2_000
-"""Agents wait this much longer than until the limit's reset, because clocks differ."""
+"""Agents wait this many extra milliseconds after the reset time of a usage limit, because clocks differ."""
 LIMIT_RESET_WAIT_MS_MAX = 8 * 24 * 3_600_000
-"""The longest usage limits are weekly, so a later reset time must have been misread."""
-COOLDOWNS_BEFORE_FORCED_BACKOFF = 5
-"""After this many consecutive cooldowns, their length grows even if the agent keeps reporting an imminent reset."""
-ERRORS_BEFORE_BLAMING_TASK = 10
-"""After this many unexplained errors with one task, the task is at fault, provided that the command has ever worked."""
-FAILED_TASKS_MAX = 3
-COOLDOWNS_BEFORE_GIVING_UP = {AttemptCause.LOGIN: 3, AttemptCause.MACHINE: 8, AttemptCause.UNKNOWN: 8}
-"""After this many consecutive cooldowns for a cause, only a person can help.
+"""A usage limit's reset time is ignored if it is more than this many milliseconds away.
 
-Limits and outages are not listed, since they end by themselves.
+The longest usage limits are weekly, so a later reset time must have been misread.
+"""
+COOLDOWNS_BEFORE_FORCED_BACKOFF = 5
+"""After this many consecutive cooldowns, each further cooldown gets longer, even if the agent keeps reporting that
+its usage limit is about to reset.
+"""
+ERRORS_BEFORE_BLAMING_TASK = 10
+"""After this many unexplained errors with one task, the task is blamed for them, provided that the agent's command
+has worked at least once.
+"""
+FAILED_TASKS_BEFORE_BLAMING_COMMAND = 3
+COOLDOWNS_BEFORE_GIVING_UP = {AttemptCause.LOGIN: 3, AttemptCause.MACHINE: 8, AttemptCause.UNKNOWN: 8}
+"""Maps a cause of unavailability to the number of consecutive cooldowns after which waiting is futile and a person must
+help.
+
+Usage limits and outages are not listed, since they end by themselves.
 """
 COMMAND_KEEPS_FAILING_REASON = "its command has failed with one task after the other; `swoosh tasks` shows why"
 UNEXPLAINED_CAUSES = (AttemptCause.UNKNOWN, AttemptCause.MACHINE)
@@ -57,14 +66,16 @@ class Cooldown:
 
     @property
     def is_waiting_futile(self) -> bool:
-        """Return whether further waiting is unlikely to help."""
+        """Return whether there have been so many consecutive cooldowns that further waiting is unlikely to help."""
         return self.number >= COOLDOWNS_BEFORE_GIVING_UP.get(self.why.cause, self.number + 1)
 
 
 @dataclass(frozen=True, slots=True)
-class RunFacts:
-    """Records when a run took place, how many ``agents`` share its command and role, and whether its machine is
-    short of resources.
+class AgentRunCircumstances:
+    """Records the circumstances of one run of a coding agent.
+
+    These are its start and end times, the number of ``agents`` with the same command and role, and whether the machine
+    is short of resources.
     """
 
     began_ms: int
@@ -74,7 +85,7 @@ class RunFacts:
 
 
 class CommandAvailability:
-    """Tracks the errors and cooldowns of one agent command in one role."""
+    """Tracks the errors and cooldowns of one coding agent's command, either as a worker or as a reviewer."""
 
     def __init__(self) -> None:
         self.cooldown: Cooldown | None = None
@@ -92,8 +103,10 @@ class CommandAvailability:
         """The task of each run that has failed since the last success."""
         self._has_worked = self._has_succeeded = False
 
-    def record_run_result(self, task: str, result: Ending | AgentUnavailability, run: RunFacts) -> Ending:
-        """Record what a run has shown about the command, and return the outcome for its task."""
+    def record_run_result(self, task: str, result: Ending | AgentUnavailability, run: AgentRunCircumstances) -> Ending:
+        """Update the availability of the agent's command with the ``result`` of a run, and return how the attempt
+        at ``task`` ends.
+        """
         if isinstance(result, Ending):
             failed, succeeded = result.outcome == AttemptOutcome.FAILED, result.outcome == AttemptOutcome.SUBMITTED
             if result.outcome != AttemptOutcome.INTERRUPTED:
@@ -111,10 +124,11 @@ class CommandAvailability:
         self.record_unavailable_run(task, result, run.began_ms, run.ended_ms)
         return outcomes.build_unavailable_ending(result)
 
-    def record_other_role_run(self, result: Ending | AgentUnavailability, run: RunFacts) -> None:
-        """Record a run of the same command in the other role.
+    def record_other_role_run(self, result: Ending | AgentUnavailability, run: AgentRunCircumstances) -> None:
+        """Start a cooldown if a run of the same agent command in the other role (worker or reviewer) was unavailable
+        for a known cause.
 
-        Its limits apply here too, since workers and reviewers share one account.
+        Workers and reviewers share one account, so a usage limit affects both roles.
         """
         if isinstance(result, AgentUnavailability) and result.cause not in UNEXPLAINED_CAUSES:
             self.start_cooldown(result, run.began_ms, run.ended_ms)
@@ -122,8 +136,9 @@ class CommandAvailability:
     def record_started_run(
         self, task: str, began_ms: int, *, failed: bool = False, succeeded: bool = False, blamed: bool = False
     ) -> None:
-        """Record a run in which the command worked, regardless of its outcome, or one whose error was ``blamed`` on
-        its task.
+        """Record a run on ``task`` in which the agent's command itself worked, whether or not the attempt succeeded.
+
+        With ``blamed``, the run ended with an error that is attributed to the task rather than to the command.
         """
         self._record_latest_run(task, began_ms)
         self._has_worked = True
@@ -140,7 +155,7 @@ class CommandAvailability:
             self.cooldown = None
 
     def is_task_at_fault(self, task: str, why: AgentUnavailability) -> bool:
-        """Return whether this error is the task's fault, and not the command's."""
+        """Return whether the error ``why`` is caused by ``task`` rather than by the agent's command."""
         if why.cause not in UNEXPLAINED_CAUSES or not self._errors[task]:
             return False
         if self._errors[task] >= ERRORS_BEFORE_BLAMING_TASK:
@@ -158,9 +173,9 @@ class CommandAvailability:
         self.start_cooldown(why, began_ms, now_ms)
 
     def start_cooldown(self, why: AgentUnavailability, began_ms: int, now_ms: int) -> None:
-        """Start a cooldown because of a run that began at ``began_ms``.
+        """Start or extend a cooldown because the agent was unavailable in a run that began at ``began_ms``.
 
-        Runs that fail together cause only one cooldown.
+        Concurrent runs that fail together count as only one cooldown.
         """
         last = self.cooldown
         number = 1 if last is None else last.number + (began_ms >= last.since_ms)
@@ -177,31 +192,34 @@ class CommandAvailability:
             self.cooldown = Cooldown(why, now_ms, until, number)
 
     def order_problem_tasks_last(self, tasks: Iterable[str]) -> Iterator[str]:
-        """Yield the tasks, with those on which the command had errors last, so that they do not delay the others.
+        """Yield ``tasks``, moving those on which the agent's command had errors to the end, so that they do not delay
+        the others.
 
-        An apparent limit or outage may also be caused by a task, if it recurs with that task. Only as many tasks are
-        examined as the caller consumes.
+        Repeated usage limits or outages with one task also count, since the task may cause them. ``tasks`` is consumed
+        lazily.
         """
-        troubled = []
+        problem_tasks = []
         for task in tasks:
             if any(self._rank_task_problems(task)):
-                troubled.append(task)
+                problem_tasks.append(task)
             else:
                 yield task
-        yield from sorted(troubled, key=self._rank_task_problems)
+        yield from sorted(problem_tasks, key=self._rank_task_problems)
 
     def _rank_task_problems(self, task: str) -> tuple[int, bool, bool]:
         return self._errors[task], self._unavailable[task] > 1, task in self._failed
 
     def is_command_broken(self, agents: int) -> bool:
-        """Return whether the command has failed with so many tasks, and succeeded with none, that it is probably
-        wrong.
+        """Return whether the agent's command is probably broken, because it has failed with many tasks and has
+        never succeeded.
         """
-        return not self._has_succeeded and len(self._failed) >= FAILED_TASKS_MAX + agents - 1
+        return not self._has_succeeded and len(self._failed) >= FAILED_TASKS_BEFORE_BLAMING_COMMAND + agents - 1
 
     def back_off_after_failure(self, agents: int, now_ms: int) -> None:
-        """Start a cooldown after a failure if the command has failed with many tasks since its last success."""
-        most = FAILED_TASKS_MAX + agents - 1
+        """Start a cooldown after a failed attempt if the agent's command has failed with many tasks since its last
+        success.
+        """
+        most = FAILED_TASKS_BEFORE_BLAMING_COMMAND + agents - 1
         if self._has_succeeded and self.cooldown is None and len(set(self._failures)) >= most:
             rounds = (len(self._failures) - most) // agents
             why = AgentUnavailability(AttemptCause.UNKNOWN, COMMAND_KEEPS_FAILING_REASON)

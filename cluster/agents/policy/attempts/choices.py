@@ -8,7 +8,10 @@ from swoosh.state import Choice
 
 
 def find_matching_choice(choices: Sequence[Choice], written: str) -> Choice | None:
-    """Return the only choice with this id or label, or None. Ignore case, a full stop and Markdown emphasis."""
+    """Return the choice whose id or label matches the answer ``written``, or None unless exactly one choice matches.
+
+    Ignore case, a full stop and Markdown emphasis.
+    """
     exact = [each for each in choices if each.id == written]
     found = exact or [
         each

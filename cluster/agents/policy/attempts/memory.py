@@ -1,7 +1,7 @@
-"""Decides whether one more attempt fits into memory. All sizes are in bytes.
+"""Decides whether one more attempt fits into the machine's memory. All sizes are in bytes.
 
-An attempt is small when it starts, and grows later. So from its start, each attempt is assumed to need the peak memory
-of earlier ones. One attempt may always run, or a small machine would do nothing at all.
+An attempt uses little memory when it starts, and grows later. So from its start, each attempt is assumed to need the
+peak memory of earlier attempts. A single attempt may always run, or a small machine would do nothing at all.
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ from dataclasses import dataclass
 
 MB, GB = 10**6, 10**9
 DEFAULT_ATTEMPT_BYTES = 2 * GB
-"""A coding agent and the tests that it runs are assumed to need this much memory until that is measured."""
+"""A coding agent and the tests that it runs are assumed to need this many bytes of memory until an attempt has been
+measured.
+"""
 RESERVED_MEMORY_BYTES = 256 << 20
 """This much memory is left free for the rest of the machine."""
 MEMORY_PEAKS_KEPT = 20
@@ -29,10 +31,10 @@ class AttemptMemory:
 
 
 def estimate_attempt_memory(finished: Sequence[int], others: Iterable[int], assumed: int) -> int:
-    """Estimate an attempt's peak memory from the peaks of the attempts that have ``finished`` their work.
+    """Estimate the peak memory of a new attempt, in bytes, from the peaks of ``finished`` attempts.
 
-    The peaks of ``others`` can only raise the estimate, since they are still running or may have failed before they
-    grew.
+    The peaks in ``others`` belong to attempts that are still running or may have failed early, so they can only raise
+    the estimate. While no attempt has finished, the estimate is at least ``assumed``.
     """
     measured = max([0, *finished, *others]) * (100 + _SAFETY_MARGIN_PERCENT) // 100
     return measured if finished else max(measured, assumed)

@@ -22,9 +22,9 @@ from cluster.agents.policy.attempts.replies import (
     QuestionSignal,
     ReviewerApproval,
     ReviewerRejection,
+    has_verdict_wording,
     parse_agent_signal,
     parse_review_verdict,
-    sounds_like_a_verdict,
 )
 from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, FinishedAgentRun
 from cluster.agents.policy.scheduling import scheduler
@@ -42,12 +42,12 @@ class ReadyForSubmissionGate:
 
 @dataclass(frozen=True, slots=True)
 class AttemptCircumstances:
-    """Holds the facts about an attempt that its run does not show.
+    """Holds the facts about an attempt that the result of the agent's run does not contain.
 
     Attributes:
         board: It is the board after the run.
         merges: It counts the tasks that were finished when the attempt began.
-        changed: The attempt changed files, rewrote resumed ones, or made commits.
+        changed: The attempt changed files, rewrote the files of resumed work, or made commits.
         slept: The machine slept during the attempt.
         is_follow_up: The attempt has had an earlier run, which may have made the changes.
     """
@@ -85,8 +85,8 @@ def decide_review_outcome(
 ) -> ReviewerApproval | ReviewerRejection | Ending | AgentUnavailability:
     """Decide the outcome of a reviewer's run.
 
-    A ``conversational`` program must give its verdict in words; any other, such as a test suite, gives it by its exit
-    code.
+    A ``conversational`` reviewer program must state its verdict in words. Any other program, such as a test suite,
+    gives its verdict by its exit code.
     """
     if run.unanswered:
         return build_question_ending(format_unanswered_request(run.unanswered))
@@ -109,8 +109,10 @@ def decide_review_outcome(
 
 
 def is_conversational(run: FinishedAgentRun) -> bool:
-    """Return whether this run shows that its program answers in words."""
-    return run.conversational or sounds_like_a_verdict(run.reply)
+    """Return whether ``run`` shows that the agent's program replies in natural language, unlike a test suite, for
+    example.
+    """
+    return run.conversational or has_verdict_wording(run.reply)
 
 
 def has_failed_immediately(run: FinishedAgentRun) -> bool:
@@ -121,14 +123,17 @@ def has_failed_immediately(run: FinishedAgentRun) -> bool:
 
 
 def derive_unavailability(run: FinishedAgentRun) -> AgentUnavailability:
-    """Return the unavailability of a command whose failure says nothing about its task."""
+    """Return why the agent was unavailable in a failed ``run``.
+
+    The cause is unknown unless the run has reported a cause.
+    """
     return run.unavailable or AgentUnavailability(AttemptCause.UNKNOWN, _describe_run_error(run))
 
 
 def build_give_up_ending(signal: GivingUpSignal, task: str, board: BoardSnapshot, began_at: int) -> Ending:
-    """Build the outcome of an attempt that gave up.
+    """Build the outcome of an attempt whose agent gave up: blocked if other tasks can still help, and otherwise failed.
 
-    ``began_at`` is the number of tasks that were finished when it began.
+    ``began_at`` is the number of tasks that were finished when the attempt began.
     """
     reason = text.sanitize_head(signal.reason) or "the agent gave up, and gave no reason"
     if needs := scheduler.select_new_dependencies(board, task, signal.needs):
@@ -140,7 +145,7 @@ def build_give_up_ending(signal: GivingUpSignal, task: str, board: BoardSnapshot
 
 
 def build_question_ending(asked: str) -> Ending:
-    """Build the outcome of an attempt that needs an answer."""
+    """Build the outcome of an attempt whose agent has asked a question that a person must answer."""
     return Ending(
         AttemptOutcome.QUESTION, text.sanitize_head(asked, 4 * text.CHARS) or "the agent asked, but wrote no question"
     )

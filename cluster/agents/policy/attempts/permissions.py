@@ -1,7 +1,7 @@
-"""Decides whose tasks get the project's tools, and how the user can allow more.
+"""Decides which tasks are trusted to run the project's tools, and tells the user how to allow more commands.
 
-A list of commands keeps an honest agent from surprises. It is no defence: whoever may edit the tests and run the check
-can run any code. The sandbox is what limits that.
+A list of allowed commands keeps an honest agent from doing something unexpected. The list is no security boundary,
+because an agent that may edit the tests and run the check can run any code. Only the sandbox limits such code.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ class CloudProvider(StrEnum):
 
 
 def is_untrusted_task(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
-    """Return whether an outsider has written the task, or may have caused an agent to add it.
+    """Return whether an outsider to the project has written ``task``, or may have caused an agent to add it.
 
-    The board records which agent has added a task, but not during which attempt. So every task is untrusted that an
-    agent has added after working on or reviewing an untrusted one.
+    The board records which agent has added a task, but not during which attempt. So a task is untrusted if the agent
+    that added it had earlier worked on or reviewed an untrusted task.
     """
     if task.outside or not (task.added_by or task.part_of):
         return task.outside

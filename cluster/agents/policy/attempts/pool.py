@@ -29,12 +29,12 @@ from swoosh.state import AttemptCause, TaskRules
 RETRY_SECONDS, RETRY_SECONDS_MAX = 0.05, 60.0
 """The first and the longest delay of an agent that another one has beaten to a task."""
 CANDIDATE_COUNTS_BY_LOST_CLAIMS = (1, 1, 8, 32)
-"""An agent picks at random among this many of the best tasks.
+"""Gives the number of top-ranked tasks among which an agent picks its next task at random.
 
-The index is the number of claims that it has lost in a row.
+The index is the number of consecutive claims that the agent has lost to other agents.
 """
 DELAYED_MERGE_WAIT_SECONDS = 30.0
-"""Agents that work until everything is done wait this long for a delayed merge."""
+"""Agents that run until all work is done wait this many seconds for a delayed merge before they finish."""
 SHORTAGE_RECHECK_SECONDS = 15.0
 _STEERING_TRANSITIONS = (
     *("TASK_STOPPED", "TASK_DROPPED", "TASK_RETURNED", "TASK_REOPENED", "TASK_JUDGED"),
@@ -47,15 +47,15 @@ _USAGE_TRANSITIONS = ("TASK_RENEWED", "TASK_DONE", "TASK_ATTEMPT_RECORDED")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentSituation:
-    """Holds the facts from which one agent decides its next action.
+    """Holds the facts from which one agent of a pool decides its next action.
 
     Attributes:
         agents: It counts the agents with the same command and role.
-        candidates: They are the best tasks that this agent could take.
-        wanted: They are the tasks that any agent of its process wants. At most one is read.
-        shortage: It describes the resource that its machine is short of.
+        candidates: They are the top-ranked tasks that this agent could take.
+        wanted: They are the tasks that any agent of the same process could take. Only the first is read.
+        shortage: It describes the resource that the agent's machine is short of.
         no_room: It says why one more attempt would not fit into memory.
-        run_hold: It is set once the budget of the run is spent.
+        run_hold: It is set once the budget of the whole run is spent.
     """
 
     snapshot: FullBoardSnapshot
@@ -74,7 +74,7 @@ class AgentSituation:
 
 @dataclass(frozen=True, slots=True)
 class TakeTask:
-    """Tells the agent to try to claim one of these tasks."""
+    """Tells an agent to try to claim one of ``tasks``."""
 
     tasks: Sequence[str]
 
@@ -86,7 +86,10 @@ class StayIdle:
 
 @dataclass(frozen=True, slots=True)
 class WaitForMemory:
-    """Tells the agent to wait until a running attempt ends or more memory is free. That needs no person."""
+    """Tells an agent to wait until a running attempt ends or more memory is free.
+
+    This wait ends without a person's help.
+    """
 
     reason: str
 
@@ -102,14 +105,16 @@ class AgentWait:
 
     @property
     def is_pause_or_budget(self) -> bool:
-        """Return whether a pause or a budget causes the wait.
+        """Return whether the agent waits because the agents are paused or a budget is spent.
 
-        That affects all agents, including those that have no task.
+        Such a wait affects all agents, including those that have no task.
         """
         return self.cause in (AttemptCause.PAUSE, AttemptCause.BUDGET)
 
     def is_same_wait_as(self, other: AgentWait | None) -> bool:
-        """Return whether this wait continues the other one. Its end and the figures in its reason may have changed."""
+        """Return whether this wait continues the wait ``other``, ignoring differences in duration and in the text
+        of the reason.
+        """
         return other is not None and self._comparison_key == other._comparison_key
 
     @property
@@ -127,9 +132,9 @@ class QuitEarly:
 
 @dataclass(frozen=True, slots=True)
 class FinishWorking:
-    """Tells the agent to end as the user has asked, unless the board changes within ``grace_seconds``.
+    """Tells an agent that runs until all work is done to exit, unless the board changes within ``grace_seconds``.
 
-    ``hold`` says why work is left.
+    ``hold`` is the pause or spent budget because of which work remains, if any.
     """
 
     grace_seconds: float = 0.0
@@ -155,10 +160,11 @@ def decide_agent_action(
 
 
 def _is_all_done(now: AgentSituation, hold: supervision.WorkHold | None) -> bool:
-    """Return whether only a person can help, or a budget for all agents is spent and all accepted work is merged.
+    """Return whether the agents have nothing more to do, so that they may finish.
 
-    New reviewers first look at the submissions that earlier ones have left to a person. The workers stay meanwhile,
-    because a rejection gives them work.
+    That is so if all remaining tasks need a person, or if a budget for all agents is spent and all accepted work is
+    merged. New reviewers first look at the submissions that earlier reviewers have left to a person. The workers stay
+    during those reviews, because a rejection gives them work.
     """
     if hold and hold.cause is AttemptCause.BUDGET:
         return not scheduler.has_claim_or_pending_merge(now.snapshot.board)
@@ -179,8 +185,10 @@ def _find_reason_to_wait(now: AgentSituation, hold: supervision.WorkHold | None)
 
 
 def pick_candidate_tasks(free: Iterable[str], beaten: int) -> list[str]:
-    """Return the best of the free tasks. An agent that has lost more claims in a row (``beaten``) gets more
-    candidates.
+    """Return the first few of the ``free`` tasks as candidates for an agent's next claim.
+
+    ``beaten`` counts the consecutive claims that the agent has lost to other agents. The higher it is, the more
+    candidates are returned.
     """
     return list(islice(free, CANDIDATE_COUNTS_BY_LOST_CLAIMS[min(beaten, len(CANDIDATE_COUNTS_BY_LOST_CLAIMS) - 1)]))
 
@@ -193,22 +201,22 @@ def compute_claim_backoff_seconds(beaten: int, draw: float) -> float:
 # --- news -------------------------------------------------------------------------------------------------------------
 
 
-def concerns_idle_agents(transition: str, offers: scheduler.AvailableWork | None) -> bool:
-    """Return whether this transition can change which tasks the board offers."""
+def can_change_available_tasks(transition: str, offers: scheduler.AvailableWork | None) -> bool:
+    """Return whether ``transition`` can change which tasks the board offers to idle agents."""
     return transition not in PROGRESS_ONLY_TRANSITIONS or (
         transition == "AGENTS_PRESENT" and bool(offers and offers.depends_on_pools)
     )
 
 
-def concerns_running_agents(transition: str, rules: TaskRules) -> bool:
-    """Return whether running attempts and reviews must be told about this transition."""
+def affects_running_agents(transition: str, rules: TaskRules) -> bool:
+    """Return whether running attempts and reviews must be notified of ``transition``."""
     return transition in _STEERING_TRANSITIONS or (
         transition in _USAGE_TRANSITIONS and bool(rules.task_budget or rules.day_budget)
     )
 
 
 class PoolPresence(Enum):
-    """Is the status that a pool reports to the board for its agents in one role."""
+    """Lists the statuses that a pool of agents can report to the board for its workers or its reviewers."""
 
     AVAILABLE = auto()
     PAUSED = auto()

@@ -28,25 +28,33 @@ _FENCED_SIGNAL_PATTERN = re.compile(r"^```\w*+\n((?:GIVING UP|QUESTION):[^`]*+)`
 _INLINE_CODE_PATTERN = re.compile(r"`[^`\n]+`")
 SUMMARY_CHARS_MAX = 3_000
 _BLANK_LINE_PLACEHOLDER = "¶"
-"""This character replaces an empty line while the text is cleaned, because cleaning would remove that line."""
+"""This character stands in for an empty line while an agent's summary is sanitized, because sanitizing removes
+empty lines.
+"""
 UNCHANGED_EVIDENCE_PREFIX = "unchanged:"
-"""This prefix begins the evidence of a task for which nothing was left to do.
+"""This prefix begins the ``evidence`` text that is submitted for a task that needed no change.
 
-It is followed by the commit that the agent examined.
+The id of the commit that the agent examined follows the prefix.
 """
 _KEYWORD_DECORATION_PATTERN = r"(?:#++ )?(?:[^\x00-\xff\u2000-\u21ff\u2500-\u25ff\w]++ ?)?[*_]*+"
-"""A keyword may be preceded by a heading mark, an emoji, bold or italics, but not by indentation, a bullet or a
-quote mark.
+"""Matches the decoration that may precede a keyword such as QUESTION in an agent's reply.
+
+A heading mark, an emoji, bold and italics are allowed, but indentation, a bullet and a quote mark are not.
 """
 _VERDICT_LABEL_PATTERN = r"(?i:verdict|decision|conclusion|recommendation|answer)(?: is)?[^\w\n]+"
 _OPTIONAL_VERDICT_LABEL_PATTERN = rf"(?:(?:\w++ ){{0,2}}{_VERDICT_LABEL_PATTERN})?"
 _NOT_A_TABLE_CELL_PATTERN = r"\b(?!\t|  +\S)"
 _REASON_SEPARATOR_PATTERN = r"[^\w|]*"
-"""This stops at a vertical bar, because a reason may begin with a code block, and code blocks are masked with bars
+"""Matches the punctuation between a keyword such as REJECT and the reason that follows it.
+
+The match stops at a vertical bar, because a reason may begin with a code block, and code blocks are masked with bars
 during matching.
 """
 _NOT_FOLLOWED_BY_NONE_PATTERN = r"(?![*_`: ]*+(?i:none|n/a)[*_`. ]*+$)"
-"""This skips placeholder values. Some agents fill in every line that the prompt names, as in `QUESTION: none`."""
+"""Prevents a keyword from matching if only "none" or "n/a" follows it.
+
+Some agents fill in every line that the prompt names, as in `QUESTION: none`.
+"""
 _QUOTED_LINE_PATTERN = r"(?:(?:[>*-] |\+|    |\t)(?=.*+\n(?!\W{0,8}NEEDS))|[\"'`“]GIVING UP[\"'`”] \w)"
 """This matches a quoted, listed or indented line that is followed by more text, or a sentence that merely mentions
 GIVING UP.
@@ -90,9 +98,9 @@ _INFORMAL_REJECTION_PATTERN = re.compile(
 )
 """This matches a rejection that is not in the agreed form: inside a sentence, in a list, or in lower case."""
 _AMBIGUOUS_VERDICT_PATTERN = re.compile(r"(?i)\breject|^ {0,3}(?:```|~~~)", re.MULTILINE)
-"""This matches the word "reject" in any sense, or an unclosed code block.
+"""Matches text that makes a reviewer's approval doubtful: the word "reject" in any sense, or an unclosed code block.
 
-Such a reply approves only if its last line is APPROVE.
+A reply with such text counts as an approval only if its last line is APPROVE.
 """
 _UPPERCASE_CONSTANT_PATTERN = re.compile(r"[A-Z][A-Z_]+")
 _VERDICT_WORD_PATTERN = re.compile(rf"\b(?:APPROVE|REJECT)(?:E?D)?{_NOT_A_TABLE_CELL_PATTERN}")
@@ -100,9 +108,9 @@ _VERDICT_WORD_PATTERN = re.compile(rf"\b(?:APPROVE|REJECT)(?:E?D)?{_NOT_A_TABLE_
 
 @dataclass(frozen=True, slots=True)
 class GivingUpSignal:
-    """The agent reports that it cannot do the task.
+    """Represents an agent's report that it cannot do its task.
 
-    ``needs`` holds the ids that it gave for tasks that must come first.
+    ``needs`` holds the ids of the tasks that, according to the agent, must be done first.
     """
 
     reason: str
@@ -118,7 +126,7 @@ class QuestionSignal:
 
 @dataclass(frozen=True, slots=True)
 class CompleteSignal:
-    """The agent says that the earlier work is complete."""
+    """Represents an agent's report that the existing work on its task needs no further change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,9 +142,12 @@ class ReviewerRejection:
 
 
 def parse_agent_signal(reply: str) -> GivingUpSignal | QuestionSignal | CompleteSignal | None:
-    """Find the signal with which the agent ends its attempt. All text after the keyword is the reason or the question.
+    """Parse the GIVING UP, QUESTION or COMPLETE line with which an agent ends its attempt.
 
-    If the agent both gives up and asks, the later line counts. Either of them overrides ``COMPLETE``.
+    Return None if ``reply`` has no such line.
+
+    All text after the keyword is the reason or the question. If the agent both gives up and asks a question, the later
+    line counts. Both override ``COMPLETE``.
     """
     reply = _FENCED_SIGNAL_PATTERN.sub(r"\1", strip_terminal_effects(reply))
     prose = _mask_code_blocks(reply)
@@ -151,9 +162,10 @@ def parse_agent_signal(reply: str) -> GivingUpSignal | QuestionSignal | Complete
 
 
 def parse_commit_subject(reply: str) -> str | None:
-    """Return the commit subject that an agent proposes, or None.
+    """Return the commit subject that an agent proposes in ``reply``, or None.
 
-    It is needed because most agents may not run git, and a hook may refuse a task's title.
+    Agents propose a subject because most of them may not run git, and a commit hook may refuse the task's title as a
+    subject.
     """
     subjects = [
         line.strip("*` \t") for line in _SUBJECT_PATTERN.findall(_mask_code_blocks(strip_terminal_effects(reply)))
@@ -173,9 +185,8 @@ def parse_unverified_items(reply: str) -> list[str]:
 def extract_work_summary(reply: str) -> str:
     """Turn an agent's last message into a summary for a pull request.
 
-    Clean it, keep its paragraphs, and remove the lines meant for SWOOSH.
-
-    If a program prints everything that it does, only the last paragraphs fit.
+    Sanitize the message, keep its paragraphs, and remove its COMPLETE and SUBJECT lines. Keep only the last paragraphs
+    of a long message, such as the output of a program that prints everything it does.
     """
     prose = _COMPLETE_PATTERN.sub(
         "",
@@ -189,7 +200,7 @@ def extract_work_summary(reply: str) -> str:
 
 
 def parse_review_verdict(reply: str) -> ReviewerApproval | ReviewerRejection | None:
-    """Return the reviewer's verdict, or None unless the reply has an unambiguous one."""
+    """Return the reviewer's verdict, or None if ``reply`` contains no unambiguous verdict."""
     reply = strip_terminal_effects(reply)
     prose = _mask_code_blocks(reply)
     sentences = _mask_listed_constants(prose)
@@ -202,8 +213,10 @@ def parse_review_verdict(reply: str) -> ReviewerApproval | ReviewerRejection | N
     return ReviewerApproval() if _APPROVE_PATTERN.search(sentences) else None
 
 
-def sounds_like_a_verdict(reply: str) -> bool:
-    """Return whether the output comes from a program that judges in words, unlike a test suite."""
+def has_verdict_wording(reply: str) -> bool:
+    """Return whether ``reply`` uses words such as APPROVE or "verdict", which show that a reviewer judges in words
+    rather than by its exit code.
+    """
     reply = strip_terminal_effects(reply)
     return bool(_VERDICT_WORD_PATTERN.search(reply) or re.search(r"(?i)\bverdict\b", _get_last_line(reply)))
 
@@ -226,7 +239,9 @@ def _mask_code_blocks(reply: str) -> str:
 
 
 def _mask_listed_constants(prose: str) -> str:
-    """Mask APPROVED and REJECTED where they appear among other constants, such as PENDING, each on its own line."""
+    """Mask the lines APPROVED and REJECTED in a list of constants, such as next to PENDING, so that they are not
+    mistaken for a verdict.
+    """
     lines = prose.split("\n")
 
     def is_listed(number: int) -> bool:

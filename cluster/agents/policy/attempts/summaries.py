@@ -9,10 +9,10 @@ from swoosh.state import TaskRules
 
 
 def choose_task_summary(run: FinishedAgentRun, earlier: str, rules: TaskRules, *, only_resolved: bool) -> str:
-    """Choose the summary of the whole task.
+    """Choose the summary of all work on a task after the agent's latest ``run``.
 
-    Keep the ``earlier`` one if the run has ``only_resolved`` conflicts or has reported nothing. For a program that
-    prints everything it does, use the last lines.
+    Keep the ``earlier`` summary if the run has only resolved conflicts (``only_resolved``) or has reported nothing. If
+    the agent's program prints everything that it does, use the last lines of its output.
     """
     if only_resolved and earlier:
         return earlier

@@ -34,12 +34,14 @@ from swoosh.state import (
 )
 
 BUDGET_STOP_GRACE_SECONDS = 3.0
-"""A program may run this much longer after a budget is spent.
+"""An agent's program may keep running for this many seconds after a budget is spent.
 
-Some programs report their usage just before they exit, with their work finished.
+Some programs report their usage just before they exit, when their work is already finished.
 """
 STOPPED_WORK_SAVE_WAIT_MS = 20_000
-"""After a stop, the next attempt waits up to this long for the stopped attempt to save its work."""
+"""After a person stops an attempt, the task's next attempt waits up to this many milliseconds for the stopped
+attempt to save its work.
+"""
 UNREPORTED_USAGE_DIVISOR = 10
 """The unreported usage of all running attempts together is at most the remaining budget divided by this number."""
 FOLLOW_UP_RUNS_MAX = 10
@@ -61,7 +63,7 @@ class WorkHold:
 
 
 def find_work_hold(snapshot: FullBoardSnapshot, now_ms: int) -> WorkHold | None:
-    """Return the reason why no work may begin now, or None if agents may work."""
+    """Return the pause or spent daily budget that prevents new attempts and reviews, or None if agents may work."""
     rules = snapshot.board.rules
     if spent := budgets.describe_spent_day_budget(rules, snapshot.usage, now_ms):
         reason = f"{spent}; wait until 00:00 UTC, or raise it with `swoosh budget --day`"
@@ -95,9 +97,9 @@ class RunningAttempt:
 
 @dataclass(frozen=True, slots=True)
 class AttemptClaimLost:
-    """The attempt no longer has its claim.
+    """Reports that an attempt no longer holds the claim on its task.
 
-    ``is_stopped`` is true if a person ended the claim, and false if its lease did.
+    ``is_stopped`` is true if a person ended the claim, and false if the claim's lease expired.
     """
 
     reason: str
@@ -106,9 +108,9 @@ class AttemptClaimLost:
 
 @dataclass(frozen=True, slots=True)
 class StopRunOrder:
-    """Tells an attempt to stop its program, unless that ends by itself within ``grace_seconds``, and to start no other.
+    """Tells an attempt to stop its agent's program and to start no further run.
 
-    This does not count as a failed attempt.
+    The program gets ``grace_seconds`` to exit by itself. The stop does not count as a failed attempt.
     """
 
     cause: AttemptCause
@@ -117,7 +119,7 @@ class StopRunOrder:
 
     @property
     def ending(self) -> Ending:
-        """The attempt ends with this outcome, which marks it as interrupted."""
+        """This is the "interrupted" outcome with which the stopped attempt ends."""
         return Ending(AttemptOutcome.INTERRUPTED, self.reason, self.cause)
 
 
@@ -130,7 +132,7 @@ class ForwardAnswer:
 
 @dataclass(frozen=True, slots=True)
 class ForwardMessages:
-    """Tells an attempt to pass these messages on to its agent."""
+    """Tells an attempt to pass a person's ``messages`` on to its agent."""
 
     messages: tuple[TaskMessage, ...]
 
@@ -138,14 +140,16 @@ class ForwardMessages:
 def decide_attempt_action(
     snapshot: FullBoardSnapshot, running: RunningAttempt, now_ms: int
 ) -> AttemptClaimLost | StopRunOrder | ForwardAnswer | ForwardMessages | None:
-    """Return the most urgent action for a running attempt, or None if it just continues.
+    """Return the most urgent action for a running attempt, or None if the attempt just continues.
 
-    ``snapshot`` must be newer than its claim.
+    ``snapshot`` must have been read after the attempt claimed its task.
     """
     task = snapshot.board.tasks[running.task]
     if lost := detect_lost_claim(task, running.number):
         return lost
-    if stop := _find_stop_reason(snapshot, task, budgets.growth(task.so_far or Usage(), running.usage), now_ms):
+    if stop := _decide_pause_or_budget_stop(
+        snapshot, task, budgets.growth(task.so_far or Usage(), running.usage), now_ms
+    ):
         return stop
     if task.request and task.request.number == running.request and task.request.answer is not None:
         return ForwardAnswer(task.request.answer)
@@ -156,20 +160,20 @@ def decide_attempt_action(
 def decide_review_stop(
     snapshot: FullBoardSnapshot, running: RunningAttempt, reviewer: str, now_ms: int
 ) -> StopRunOrder | None:
-    """Return why the review by the principal ``reviewer`` must stop, or None.
+    """Return an order to stop the running review by ``reviewer``, or None if the review may continue.
 
-    A review whose command has signed its verdict may finish.
+    A review may finish if the reviewer's own verdict is already on the board.
     """
     board, task = snapshot.board, snapshot.board.tasks[running.task]
-    is_approved = board.council is not None and board.council.is_approved(task, board.rules)
+    is_approved = board.council is not None and board.council.is_submission_approved(task, board.rules)
     if (is_approved or (task.state, task.claims) != (TaskState.DONE, running.number)) and reviewer not in task.verdicts:
         why = "the task was dropped" if task.state == TaskState.DROPPED else "somebody else decided first"
         return StopRunOrder(AttemptCause.STOPPED, why)
-    return _find_stop_reason(snapshot, task, running.usage, now_ms)
+    return _decide_pause_or_budget_stop(snapshot, task, running.usage, now_ms)
 
 
 def detect_lost_claim(task: BoardTask, number: int) -> AttemptClaimLost | None:
-    """Return why attempt ``number`` has lost its claim, or None if it still holds it."""
+    """Return why attempt ``number`` has lost its claim on ``task``, or None if the attempt still holds the claim."""
     if (task.state, task.claims) == (TaskState.CLAIMED, number):
         return None
     ended = next((each for each in _list_work_attempts(task) if each.number == number), None)
@@ -179,7 +183,7 @@ def detect_lost_claim(task: BoardTask, number: int) -> AttemptClaimLost | None:
     return AttemptClaimLost(f"a person has {verb} it: {to_short_line(ended.reason)}", is_stopped=True)
 
 
-def _find_stop_reason(
+def _decide_pause_or_budget_stop(
     snapshot: FullBoardSnapshot, task: BoardTask, unreported: Usage, now_ms: int
 ) -> StopRunOrder | None:
     rules, more = snapshot.board.rules, UsageTotal(unreported)
@@ -230,19 +234,19 @@ def list_unread_messages(task: BoardTask, read: int) -> tuple[TaskMessage, ...]:
 
 
 def can_message_change_outcome(ending: Ending) -> bool:
-    """Return whether a message that the agent has missed may change this outcome, so that a follow-up run is worth its
-    cost.
+    """Return whether a person's message that the agent has missed could change ``ending``, so that a follow-up run is
+    worth its cost.
 
-    A message may answer a question or help with a failure. It cannot lift a limit; in that case it waits for the next
-    attempt.
+    A message may answer a question or help with a failure. A message cannot lift a usage limit, so after such an ending
+    the message waits for the next attempt.
     """
     return ending.outcome in _ANSWERABLE_OUTCOMES
 
 
 def check_follow_up_limit(runs: int) -> StopRunOrder | None:
-    """Return a stop order if an attempt has had too many runs for another one, or else None.
+    """Return a stop order if an attempt has had more ``runs`` of its agent than are allowed, or else None.
 
-    The next attempt begins with all messages.
+    Unread messages are not lost, because the task's next attempt begins with all messages.
     """
     if runs <= FOLLOW_UP_RUNS_MAX:
         return None
@@ -253,11 +257,11 @@ def check_follow_up_limit(runs: int) -> StopRunOrder | None:
 
 
 def must_wait_for_stopped_work(task: BoardTask, principal: str, now_ms: int) -> bool:
-    """Return whether the agent ``principal`` should delay opening its workspace, because the previous agent is still
-    saving.
+    """Return whether the agent ``principal`` should delay opening its workspace, because the task's previous agent is
+    still saving its work.
 
-    A stop ends a claim at once. The stopped agent then puts its work on a branch, and finally adds the base commit to
-    its record.
+    Stopping an attempt ends its claim at once. The stopped agent then saves its work on a branch, and finally adds the
+    base commit to the record of its attempt.
     """
     return any(
         last.cause == AttemptCause.STOPPED

@@ -1,7 +1,8 @@
-"""Applies one change to a changelog entry by entry, for cherry-picks and reverts.
+"""Applies one commit's change to a changelog entry by entry, for cherry-picks and reverts.
 
-There, the lines around an entry are those of other changes, which the file may not have. So each version is read as a
-tree of sections and entries. An added entry brings its headings along, and a heading stays while it has any entry.
+In a cherry-pick or revert, the lines around an entry come from other changes, which the target file may not have. So
+each version of the changelog is read as a tree of sections and entries. An added entry brings its headings along, and a
+heading stays while it has any entry.
 """
 
 from __future__ import annotations
@@ -14,7 +15,9 @@ from typing import NamedTuple
 from cluster.agents.policy.changelogs.lines import TEXT, ChangelogConflict, ChangelogLine, merge_changelog_versions
 
 _NodeKey = tuple[tuple[ChangelogLine, ...], int]
-"""A key consists of the lines of a heading or an entry, and the number of earlier siblings with the same lines."""
+"""Identifies a heading or an entry in a changelog's tree by its lines, and by the number of earlier siblings with
+the same lines.
+"""
 
 
 class _ChangelogNode(NamedTuple):
@@ -40,16 +43,21 @@ def apply_changelog_entries(base: bytes, ours: bytes, theirs: bytes) -> bytes | 
 
     Return None if the file is binary, or if ``theirs`` reorders entries, or edits or removes one that ``ours`` lacks.
     """
-    return merge_changelog_versions(_apply_change_to_lines, base, ours, theirs)
+    return merge_changelog_versions(_apply_their_entries_to_our_lines, base, ours, theirs)
 
 
-def _apply_change_to_lines(
+def _apply_their_entries_to_our_lines(
     base: list[ChangelogLine], ours: list[ChangelogLine], theirs: list[ChangelogLine]
 ) -> list[ChangelogLine]:
-    return [*_flatten_tree(_apply_change_to_tree(*(_build_tree(each[:-1]) for each in (base, ours, theirs)))), ours[-1]]
+    return [
+        *_flatten_tree(
+            _apply_their_entries_to_our_tree(*(_build_section_tree(each[:-1]) for each in (base, ours, theirs)))
+        ),
+        ours[-1],
+    ]
 
 
-def _build_tree(lines: Sequence[ChangelogLine]) -> _NodesByKey:
+def _build_section_tree(lines: Sequence[ChangelogLine]) -> _NodesByKey:
     parts: list[list[ChangelogLine]] = []
     for line in lines:
         if parts and _is_nested_under(parts[-1][0], line):
@@ -59,7 +67,9 @@ def _build_tree(lines: Sequence[ChangelogLine]) -> _NodesByKey:
     nodes, seen = _NodesByKey(), Counter[tuple[ChangelogLine, ...]]()
     for first, *rest in parts:
         node = (
-            _ChangelogNode((first, *rest), {}) if first.level == TEXT else _ChangelogNode((first,), _build_tree(rest))
+            _ChangelogNode((first, *rest), {})
+            if first.level == TEXT
+            else _ChangelogNode((first,), _build_section_tree(rest))
         )
         nodes[node.lines, seen[node.lines]] = node
         seen[node.lines] += 1
@@ -80,7 +90,7 @@ def _flatten_tree(nodes: _NodesByKey) -> Iterator[ChangelogLine]:
         yield from _flatten_tree(node.children)
 
 
-def _apply_change_to_tree(base: _NodesByKey, ours: _NodesByKey, theirs: _NodesByKey) -> _NodesByKey:
+def _apply_their_entries_to_our_tree(base: _NodesByKey, ours: _NodesByKey, theirs: _NodesByKey) -> _NodesByKey:
     if [key for key in base if key in theirs] != [key for key in theirs if key in base]:
         raise ChangelogConflict
     if any(key not in theirs and key not in ours for key in base):
@@ -92,7 +102,9 @@ def _apply_change_to_tree(base: _NodesByKey, ours: _NodesByKey, theirs: _NodesBy
         raise ChangelogConflict  # two paragraphs have a line in common
     kept = _NodesByKey()
     for key, node in (theirs | ours).items():
-        children = _apply_change_to_tree(*(side[key].children if key in side else {} for side in (base, ours, theirs)))
+        children = _apply_their_entries_to_our_tree(
+            *(side[key].children if key in side else {} for side in (base, ours, theirs))
+        )
         if children or key not in base or (key in ours and key in theirs):
             kept[key] = node._replace(children=children)
     order = [key for key in ours if key in kept]
@@ -103,9 +115,10 @@ def _apply_change_to_tree(base: _NodesByKey, ours: _NodesByKey, theirs: _NodesBy
 
 
 def _find_insert_position(key: _NodeKey, order: list[_NodeKey], ours: _NodesByKey, theirs: _NodesByKey) -> int:
-    """Return the index at which to insert one of their nodes.
+    """Return the index in ``order`` at which to insert the changelog node ``key``, which only ``theirs`` has.
 
-    An entry goes after ours, as in a merge. A section goes before ours, which may belong to a newer release.
+    A new entry goes after the entries of ``ours``, as in a merge. A new section goes before the sections of ``ours``,
+    which may belong to a newer release.
     """
     keys, places = list(theirs), {each: index for index, each in enumerate(order)}
     at, entries = keys.index(key), sum(not (ours.get(each) or theirs[each]).is_heading for each in order)
@@ -115,7 +128,10 @@ def _find_insert_position(key: _NodeKey, order: list[_NodeKey], ours: _NodesByKe
 
 
 def _adjust_blank_lines(nodes: _NodesByKey, ours: _NodesByKey, theirs: _NodesByKey) -> _NodesByKey:
-    """Give each node that now follows a different kind of node the blank lines that are usual between those kinds."""
+    """Fix the blank lines before each changelog node that follows a different kind of node than it did originally.
+
+    Use the spacing that ``ours`` and ``theirs`` have between those two kinds of node, such as a heading and a bullet.
+    """
     usual: dict[object, bytes] = {}
     followed: dict[_NodeKey, object] = {}
     for side in (theirs, ours):

@@ -28,10 +28,12 @@ class ChangelogConflict(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ChangelogLine:
-    """Represents a non-blank line. A heading includes its underline, and a code block counts as one line.
+    """Represents a non-blank line of a changelog.
 
-    ``end`` is the line ending, and ``gap`` holds the blank lines before it. ``number`` is its position in its version
-    of the file.
+    A heading includes its underline, and a code block counts as one line.
+
+    ``end`` is the line ending, ``gap`` holds the blank lines before the line, and ``number`` is the line's position in
+    its version of the file.
     """
 
     text: bytes
@@ -57,9 +59,9 @@ def merge_changelog_versions(
     ours: bytes,
     theirs: bytes,
 ) -> bytes | None:
-    """Parse three versions into lines, combine them with ``merge``, and return the resulting file.
+    """Parse three versions of a changelog into lines, combine the lines with ``merge``, and return the merged file.
 
-    Return None if it is binary or has a conflict.
+    Return None if a version is binary or the versions conflict.
     """
     versions = (base, ours, theirs)
     if any(b"\0" in each for each in versions):
@@ -78,14 +80,14 @@ def merge_changelog_versions(
 
 
 def pick_changed_value(base: _T, ours: _T, theirs: _T) -> _T:
-    """Return the value of the side that has changed it. If both have, return ours."""
+    """Merge a value three ways: return ``ours`` if it differs from ``base``, and otherwise ``theirs``."""
     return theirs if ours == base else ours
 
 
 def _parse_lines(content: bytes, underlines: list[bytes]) -> list[ChangelogLine]:
-    """Parse a version into lines, and append an empty line that marks its end.
+    """Parse one version of a changelog into lines, and append an empty line that marks the end of the file.
 
-    ``underlines`` collects the underline styles of headings by level.
+    ``underlines`` collects the underline styles of headings, ordered by heading level.
     """
     raw = re.findall(rb"[^\n]*\n|[^\n]+", content)
     lines, gap, at = list[ChangelogLine](), b"", 0
@@ -102,7 +104,11 @@ def _parse_lines(content: bytes, underlines: list[bytes]) -> list[ChangelogLine]
 
 
 def _classify_line(raw: Sequence[bytes], at: int, underlines: list[bytes]) -> tuple[int, int]:
-    """Return how many raw lines belong together starting at ``at``, and their heading level."""
+    """Return how many lines of ``raw`` form the changelog line that starts at index ``at``, and that line's heading
+    level.
+
+    An underlined heading and a code block span several raw lines.
+    """
     first, second, third = [*raw[at : at + 3], b"", b""][:3]
     if fence := _CODE_FENCE_PATTERN.match(first):
         closing = (index for index in range(at + 1, len(raw)) if raw[index].strip() == fence[1])

@@ -29,13 +29,15 @@ _CHANGELOG_FILE_NAME_PATTERN = re.compile(
     re.IGNORECASE,
 )
 _COMPARED_LINES_MAX = 20_000
-"""The first and the last change of one side may be at most this many lines apart, because comparing can take
-quadratic time.
+"""In a changelog merge, one side's first and last change may be at most this many lines apart, because the
+comparison can take quadratic time.
 """
 
 
 class _LineReplacement(NamedTuple):
-    """Says that one side has replaced the base lines from ``start`` up to ``stop`` with ``lines``."""
+    """Says that one side of a merge has replaced the base version's lines from ``start`` up to ``stop`` with
+    ``lines``.
+    """
 
     start: int
     stop: int
@@ -48,10 +50,10 @@ def is_changelog(path: str) -> bool:
 
 
 def merge_changelog(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
-    """Merge the changes of both sides, with our entries first. ``base`` is empty if both sides have created the file.
+    """Merge two versions of a changelog, putting the entries of ``ours`` before those of ``theirs``.
 
-    Return None if the file is binary, or if one side has edited or deleted a line where the other has changed
-    something.
+    ``base`` is empty if both sides have created the file. Return None if the file is binary, or if one side has edited
+    or deleted a line where the other side has changed something.
     """
     return merge_changelog_versions(_merge_lines, base, ours, theirs)
 
@@ -102,7 +104,7 @@ def _choose_insertion_shift(side: list[ChangelogLine], first: int, last: int, le
 def _map_unchanged_lines(
     base: list[ChangelogLine], side: list[ChangelogLine], changes: Sequence[_LineReplacement]
 ) -> dict[int, ChangelogLine]:
-    """Map the number of each base line that this side has kept to the side's copy of that line."""
+    """Map the number of each line of ``base`` that ``side`` has left unchanged to the copy of that line in ``side``."""
     gone = {number for each in changes for number in range(each.start, each.stop)}
     added = {line.number for each in changes for line in each.lines}
     numbers = (number for number in range(len(base)) if number not in gone)
@@ -173,8 +175,9 @@ def _combine_insertions(ours: list[ChangelogLine], theirs: list[ChangelogLine]) 
 
 
 def _combine_entries(ours: list[ChangelogLine], theirs: list[ChangelogLine]) -> list[ChangelogLine]:
-    """Combine both sides' entries below one heading. An introduction or a list item that both have appears only
-    once.
+    """Combine the changelog entries that ``ours`` and ``theirs`` have added below the same heading.
+
+    An introduction or a list item that both sides have added appears only once.
     """
     if ours == theirs or not ours or not theirs:
         return ours or theirs
@@ -205,14 +208,19 @@ def _split_list_items(lines: list[ChangelogLine]) -> list[list[ChangelogLine]]:
 
 
 def _split_at_starts(lines: list[ChangelogLine], begins: Sequence[bool]) -> list[list[ChangelogLine]]:
-    """Split the lines wherever ``begins`` is true. The first part holds the lines before the first such line."""
+    """Split ``lines`` before each line whose flag in ``begins`` is true.
+
+    The first part holds the lines before the first split.
+    """
     starts = [0, *(index for index, does in enumerate(begins) if does), len(lines)]
     return [lines[start:stop] for start, stop in pairwise(starts)]
 
 
 def _check_headings_preserved(line: ChangelogLine, added: list[ChangelogLine], *sides: list[ChangelogLine]) -> None:
-    """Raise ``ChangelogConflict`` if old entries would not end up below a heading that one side has put above them,
-    such as for a release.
+    """Raise ``ChangelogConflict`` if the merge would put the existing ``line`` below other headings than one of
+    ``sides`` has added above it.
+
+    A side adds such a heading for a release, for example.
     """
     for side in sides:
         if (headings := _find_enclosing_headings(line, side)) and headings != _find_enclosing_headings(line, added):
@@ -236,7 +244,9 @@ def _has_spaced_list(lines: list[ChangelogLine]) -> bool:
 def _adjust_blank_lines(
     added: list[ChangelogLine], theirs: list[ChangelogLine], is_spaced: bool
 ) -> Iterator[ChangelogLine]:
-    """Yield the added lines, with suitable blank lines where their lines follow ours."""
+    """Yield the ``added`` lines of a merged changelog, correcting the blank lines wherever a line of ``theirs``
+    follows a line of the other side.
+    """
     yield added[0]
     for above, line in pairwise(added):
         is_seam = _is_line_from_side(line, theirs) and not _is_line_from_side(above, theirs)

@@ -1,7 +1,8 @@
-"""Reads and writes the trailer with which a commit on the user's branch names the task whose change it contains.
+"""Reads and writes the ``Swoosh-Change`` trailer, with which a commit on the user's branch names the task whose change
+it contains.
 
-Anybody can write the trailer, so it proves nothing. It says which receipt to verify, and that the user has taken the
-work, even if they have edited it since.
+Anybody can write the trailer, so it proves nothing. It says which task's receipt to verify, and that the user has taken
+the task's work, even if they have edited the work since.
 """
 
 from __future__ import annotations
@@ -32,12 +33,13 @@ class SubmissionReference(NamedTuple):
 
     @property
     def trailer(self) -> str:
-        """This is the trailer line that names the change in a commit message."""
+        """This is the ``Swoosh-Change`` trailer line that names this submission in a commit message."""
         return f"{CHANGE_TRAILER_KEY}: {self.task}@{self.submission}"
 
 
 def parse_change_trailers(message: str) -> list[SubmissionReference]:
-    """Return the changes that a commit message names. A squash commit has several, which `git merge --squash`
-    indents.
+    """Return the submissions that the ``Swoosh-Change`` trailers of a commit message name.
+
+    A squash commit has several such trailers, which `git merge --squash` indents.
     """
     return list(dict.fromkeys(SubmissionReference(*found) for found in _TRAILER_LINE_PATTERN.findall(message)))

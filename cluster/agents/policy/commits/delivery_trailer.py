@@ -27,7 +27,9 @@ class DeliveryTrailer(NamedTuple):
     change: str
 
     def matches_change_id(self, change_id: str) -> bool:
-        """Return whether a commit with this change id is still as SWOOSH wrote it."""
+        """Return whether ``change_id`` matches the change id in this trailer, which means that the commit is still
+        as SWOOSH wrote it.
+        """
         return change_id.startswith(self.change)
 
 
@@ -38,7 +40,9 @@ def parse_delivery_trailer(message: str) -> DeliveryTrailer | None:
 
 
 def set_delivery_trailer(message: str, name: SubmissionReference, change_id: str) -> str:
-    """Return the message with this delivery trailer, which replaces any earlier one."""
+    """Return ``message`` with a ``Swoosh-Delivery`` trailer for the submission ``name`` and ``change_id``,
+    replacing any earlier such trailer.
+    """
     text = _TRAILER_LINE_PATTERN.sub("", message).rstrip()
     separator = "\n" if _TRAILER_BLOCK_AT_END_PATTERN.search(text) else "\n\n"
     return (

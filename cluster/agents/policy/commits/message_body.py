@@ -16,8 +16,9 @@ BODY_LINE_WIDTH = 72
 BODY_TEXT_CHARS_MAX = 1_200
 """The text is truncated to this length. The board has the full text."""
 _MARKDOWN_MARKUP_PATTERN = re.compile(r"^\s*(?:#+\s+|(?:[-=_*`~]\s*){3,}\w*$)")
-"""This markup is removed, because git takes a line that begins with ``#`` for a comment, and ``---`` for the end of
-the message.
+"""Matches the Markdown markup that is removed from a commit message's body.
+
+Git would take a line that begins with ``#`` for a comment, and ``---`` for the end of the message.
 """
 _GIT_SYNTAX_LINE_PATTERN = re.compile(r"^ *(?=[\w-]+ *:(?!//)|BREAKING CHANGE|#|---|diff -|From )", re.MULTILINE)
 """This matches a line that could be mistaken for a trailer, a comment or the start of a patch."""

@@ -21,7 +21,10 @@ class CommitterKind(Enum):
 
 
 class CommitChange(NamedTuple):
-    """Identifies the difference between two commits. ``before`` is None for the first commit of a history."""
+    """Identifies a change by the commits ``before`` and ``after`` it.
+
+    ``before`` is None for the change made by a root commit.
+    """
 
     before: str | None
     after: str
@@ -65,24 +68,27 @@ class HistoryCommit:
 
     @property
     def submission(self) -> str:
-        """For a task's merge commit, this is the submitted commit.
+        """For a task's merge commit, this is the id of the commit that the agent submitted.
 
-        If the submission was reapplied, the last parent is only a copy of it.
+        It can differ from the merge commit's last parent, which is only a copy if the submission was reapplied.
         """
         found = _SUBMISSION_TRAILER_PATTERN.search(self.message)
         return found[1] if found else "".join(self.parents[-1:])
 
     @property
     def receipts(self) -> list[str]:
-        """These are the unverified signatures of the receipts in the commit message.
+        """These are the signatures of all receipts in the commit message. They have not been verified.
 
-        `git merge --squash` quotes several.
+        A message written by `git merge --squash` quotes several receipts.
         """
         return _RECEIPT_TRAILER_PATTERN.findall(self.message)
 
     @property
     def receipt(self) -> str | None:
-        """For a task's merge commit, this is the signature of its receipt. A copy of the commit has the same one."""
+        """For a task's merge commit, this is the signature of the commit's receipt.
+
+        A copy of the commit has the same signature.
+        """
         return next(reversed(self.receipts), None)
 
     @property

@@ -1,5 +1,6 @@
-"""Builds the candidate messages for a task's commit in the user's history. The first one that the hooks accept is
-used.
+"""Builds the candidate messages for a task's commit in the user's history.
+
+The first message that the repository's git hooks accept is used.
 """
 
 from __future__ import annotations
@@ -28,9 +29,9 @@ _VERBS_BY_COMMIT_TYPE = {
     "revert": ("revert",),
     "test": ("cover", "test"),
 }
-"""This lists, for each Conventional Commits type, the first words of a title that suggest it.
+"""Maps each Conventional Commits type to the verbs that suggest this type when a task's title begins with them.
 
-Any other title is a `chore`.
+Any other title gets the type `chore`.
 """
 _MERGE_SUBJECT_PREFIX = re.compile(r"^Merge task \S+: ")
 _PRESERVED_TRAILER_PATTERN = re.compile(r"^(?:Done-by|Done-as|Written-by|Closes): .+$", re.MULTILINE)
@@ -50,10 +51,10 @@ def build_commit_messages(
     conventional: bool,
     more: Sequence[str] = (),
 ) -> list[str]:
-    """Build the candidate commit messages, best first.
+    """Build the candidate messages for the commit that puts a task's change on the user's branch, best first.
 
-    ``submitted`` and ``merged`` are the messages of the task's last commit and of its merge. ``more`` holds further
-    trailers. For a removed task, only the merge still has the title.
+    ``submitted`` is the message of the task's last commit, and ``merged`` is the message of its merge commit. ``more``
+    holds further trailers. If the task was removed after the retention period, its title is read from ``merged``.
     """
     if task.removed:
         task = BoardTask(_MERGE_SUBJECT_PREFIX.sub("", merged.partition("\n")[0]))
@@ -64,7 +65,10 @@ def build_commit_messages(
 def build_messages_with_trailers(
     name: str, task: BoardTask, submitted: str, trailers: Sequence[str], *, conventional: bool = False
 ) -> list[str]:
-    """Build candidate messages like ``build_commit_messages``, but with exactly these trailers."""
+    """Build the candidate commit messages for a task, best first, each ending with exactly the given ``trailers``.
+
+    ``submitted`` is the message of the task's last commit.
+    """
     bodies, end = dict.fromkeys([format_commit_body(task, task.note).strip(), ""]), "\n".join(trailers)
     subjects = _list_candidate_subjects(name, task.title, submitted, conventional)
     return ["\n\n".join(filter(None, (subject, body, end))) + "\n" for subject in subjects for body in bodies]
@@ -76,15 +80,20 @@ def extract_done_by_trailers(merged: str) -> list[str]:
 
 
 def ensure_change_trailer(name: SubmissionReference, message: str) -> str:
-    """Append the trailer for this change unless the message has it. A hook may have removed it."""
+    """Append the ``Swoosh-Change`` trailer for the submission ``name`` to ``message`` unless the message already has
+    that trailer.
+
+    A git hook may have removed the trailer.
+    """
     return message if name in parse_change_trailers(message) else f"{message.rstrip()}\n\n{name.trailer}\n"
 
 
 def _list_candidate_subjects(task: str, title: str, submitted: str, conventional: bool) -> list[str]:
-    """List the candidate subjects, best first.
+    """List the candidate subjects for a task's commit, best first.
 
-    The subject of the gate's commit comes first, since the agent gave it for the whole task. That of the agent's own
-    commit may cover only one step.
+    If the submission gate made the task's last commit, that commit's subject comes before the task's title, since the
+    agent proposed it for the whole task. If the agent made the commit itself, the title comes first, since the subject
+    may cover only one step.
     """
     title, last = (
         build_gate_commit_message(each, task).partition("\n")[0]

@@ -1,1 +1,3 @@
-"""Describes package managers and build tools in one table, and makes the decisions that follow from it."""
+"""Describes package managers and build tools in one table, from which it derives a project's setup command, test
+command and lock files.
+"""

@@ -32,9 +32,9 @@ _PACKAGE_PATTERN_BY_SUFFIX = {
 
 
 def find_added_packages(path: str, before: str, after: str) -> list[str]:
-    """Return the packages that only the newer text of a manifest names.
+    """Return the packages that the manifest at ``path`` requires in its text ``after`` but not in its text ``before``.
 
-    Return an empty list if a text cannot be parsed.
+    Return an empty list if either text cannot be parsed.
     """
     try:
         return sorted(set(_parse_package_names(path, after)) - set(_parse_package_names(path, before)))

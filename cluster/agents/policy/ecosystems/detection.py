@@ -1,8 +1,8 @@
-"""Finds the commands with which a repository is usually set up and tested, from its committed files.
+"""Detects the commands with which a repository is usually set up and tested, from its committed files.
 
-A target that the project wrote itself (make, just) comes before the command of an ecosystem, because it also knows the
-flags and the other languages of the project. That does not hold for a target which leaves out the project's suite, as
-one does that only builds an example or runs a linter.
+A make or just target that the project wrote itself is preferred to an ecosystem's standard command, because the target
+also covers the project's flags and its other languages. A target that does not run the project's test suite, but only
+builds an example or runs a linter, is not preferred.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ class DetectedCheck:
     ignored_locks: tuple[str, ...] = ()
 
 
-def is_content_needed(path: str) -> bool:
-    """Return whether detection needs the content of this file. For all other files, the name is enough."""
+def is_content_needed_for_detection(path: str) -> bool:
+    """Return whether detecting the test command requires the content of the file at ``path``, and not just its name."""
     return (
         ("/" not in path or path.endswith(".txt"))
         and path.count("/") < 2
@@ -99,9 +99,10 @@ def _find_suite_file(ecosystem: Ecosystem, files: ProjectFiles) -> str | None:
 def _sort_by_preference(
     used: Sequence[Ecosystem], files: ProjectFiles, is_installed: Callable[[str], bool]
 ) -> list[Ecosystem]:
-    """Sort the ecosystems by preference.
+    """Sort the ecosystems in ``used`` so that the best source of the project's test command comes first.
 
-    Of two package managers with lock files, prefer the one that the project names, and otherwise one that is installed.
+    If two package managers both have lock files, prefer the package manager that the project's settings name, and
+    otherwise an installed package manager.
     """
     languages = [each.language for each in used]
 
@@ -121,8 +122,10 @@ def _find_ignored_lock_files(needed: Sequence[Ecosystem], files: ProjectFiles) -
 
 
 def _may_run_test_suite(target: TaskRunnerTarget, files: ProjectFiles, used: Sequence[Ecosystem]) -> bool:
-    """Return whether the target starts a test runner, one of the project's scripts, or anything else that may start
-    a test runner.
+    """Return whether the make or just ``target`` may run the project's tests.
+
+    It may if it starts a test runner, a script of the project, or a program such as make or docker that could start a
+    test runner.
     """
     if _DELEGATING_PROGRAM_PATTERN.search(target.script) or any(each.runs_tests(target.script) for each in used):
         return True
@@ -132,7 +135,9 @@ def _may_run_test_suite(target: TaskRunnerTarget, files: ProjectFiles, used: Seq
 def _find_required_ecosystems(
     target: TaskRunnerTarget, files: ProjectFiles, used: Sequence[Ecosystem]
 ) -> Iterator[Ecosystem]:
-    """Yield, for each language, the ecosystem that installs the programs which the target runs."""
+    """Yield, for each language, the ecosystem whose setup installs the programs that the make or just ``target``
+    runs.
+    """
     text = files.get_content(target.source)
     for language in dict.fromkeys(each.language for each in used):
         rows = [each for each in used if each.language == language and each.setup and each.setup.serves_targets]

@@ -46,9 +46,11 @@ def detect_ecosystems(paths: Collection[str]) -> tuple[Ecosystem, ...]:
 
 
 def select_ecosystems_to_configure(paths: Collection[str]) -> tuple[Ecosystem, ...]:
-    """Return the ecosystems whose variables are set in a workspace.
+    """Return the ecosystems whose environment variables are set in the workspace of a repository with the files
+    ``paths``.
 
-    That is nearly all of them, since an agent may begin to use any.
+    Nearly all ecosystems are included, since an agent may begin to use any of them. An ecosystem whose variables
+    disturb other tools is included only if the repository uses it.
     """
     used = [each for each in detect_ecosystems(paths) if each.disturbs_others]
     return (*(each for each in ECOSYSTEMS if not each.disturbs_others), *used[:1])

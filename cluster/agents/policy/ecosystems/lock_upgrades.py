@@ -1,7 +1,9 @@
-"""Checks whether a lock file that a package manager has regenerated after a conflict keeps the changes of both sides.
+"""Checks whether a lock file that a package manager has regenerated after a merge conflict keeps the changes of both
+sides.
 
-The tool starts from one side's file, and can only repeat the other side's changes to its manifests. That does not
-include an upgrade. Lock files have many formats, so only their lines are compared.
+The package manager starts from one side's lock file, and can repeat only those changes of the other side that are in
+the manifests. An upgrade that only the lock file records is lost. Lock files have many formats, so only their lines are
+compared.
 """
 
 from __future__ import annotations
@@ -14,8 +16,10 @@ _DIGITS_PATTERN = re.compile(r"\d+")
 
 
 def is_upgrade_lost(base: str, start: str, other: str, result: str) -> bool:
-    """Return whether the ``result``, which the tool generated from ``start``, lacks an upgrade from ``base`` to
-    ``other``.
+    """Return whether a regenerated lock file lacks a package upgrade that the other side of a merge has made.
+
+    All arguments are texts of the lock file. ``base`` is the merge base, ``start`` and ``other`` are the two sides, and
+    the package manager generated ``result`` from ``start``.
     """
     old, started, wanted, written = map(_split_stripped_lines, (base, start, other, result))
     if ({*old} - {*wanted}) & {*written}:
@@ -33,16 +37,17 @@ def is_upgrade_lost(base: str, start: str, other: str, result: str) -> bool:
 
 
 def _split_stripped_lines(text: str) -> list[str]:
-    """Return the non-empty lines without surrounding spaces and commas.
+    """Return the non-empty lines of ``text`` without surrounding spaces and commas.
 
-    In JSON, a line gains or loses its comma when its neighbour changes.
+    Commas are ignored because a line of JSON gains or loses its comma when a neighbouring line changes.
     """
     return [stripped for line in text.splitlines() if (stripped := line.strip(" \t,"))]
 
 
 def _map_unique_lines_to_next(lines: list[str]) -> dict[str, str]:
-    """Map each line that occurs only once to the following line. After the name of a package, that line is its
-    version.
+    """Map each line of a lock file that occurs only once to the line after it.
+
+    This pairs the name of a package with its version, which follows the name.
     """
     counts = Counter(lines)
     return {line: following for line, following in pairwise(lines) if counts[line] == 1}

@@ -34,9 +34,9 @@ class LockFile:
 
 
 def identify_lock_file(path: str, paths: Collection[str]) -> LockFile | None:
-    """Identify the lock file at ``path`` in a repository with these files.
+    """Identify the lock file at ``path`` in a repository whose files are ``paths``.
 
-    Return None if SWOOSH knows no tool that updates it.
+    Return None if SWOOSH knows no package manager that can update the file.
     """
     folder, name = dirname(path), basename(path)
     for each in ECOSYSTEMS:
@@ -47,7 +47,7 @@ def identify_lock_file(path: str, paths: Collection[str]) -> LockFile | None:
 
 
 def changes_dependencies(path: str, before: str, after: str) -> bool:
-    """Return whether this change of a manifest may affect a lock file."""
+    """Return whether changing the manifest at ``path`` from the text ``before`` to ``after`` may affect a lock file."""
     sections = DEPENDENCY_SECTIONS_BY_FILE.get(basename(path))
     if sections is None:
         return before != after
@@ -56,9 +56,9 @@ def changes_dependencies(path: str, before: str, after: str) -> bool:
 
 
 def find_manifest_lock_files(manifests: Iterable[str], paths: Collection[str], commands: str) -> list[LockFile]:
-    """Find the nearest lock file of each manifest.
+    """Find the nearest lock file of each of the ``manifests``.
 
-    Of two in one folder, choose the one whose tool the ``commands`` use.
+    If a folder has several lock files, prefer those whose package manager appears in ``commands``.
     """
     found: list[LockFile] = []
     for manifest in manifests:

@@ -23,7 +23,7 @@ class ProjectFiles:
         return self.contents.get(name, "")
 
     def find_top_level_file(self, *patterns: str) -> str | None:
-        """Return the top-level file that matches the earliest of these patterns, or None."""
+        """Return the project's top-level file that matches the earliest of ``patterns``, or None if no file matches."""
         top = sorted(path for path in self.paths if "/" not in path)
         return next((name for pattern in patterns for name in matching(top, pattern)), None)
 
@@ -43,9 +43,9 @@ class ProjectFiles:
         return value
 
     def read_config_table(self, name: str, keys: str) -> Mapping[str, object]:
-        """Return the table at a dotted key in a JSON or TOML file.
+        """Return the table at the dotted key ``keys`` in the JSON or TOML file ``name``.
 
-        Return an empty one if the value is missing or is not a table.
+        Return an empty mapping if the value is missing or is not a table.
         """
         value = self.read_config_value(name, keys)
         return value if isinstance(value, dict) else {}
@@ -207,8 +207,9 @@ def _mentions_program(script: str, program: str) -> bool:
 
 
 def build_subcommands(program: str, names: str) -> tuple[str, ...]:
-    """Return ``PROGRAM NAME`` for each word of ``names``.
+    """Return the command ``PROGRAM NAME`` for each word of ``names``.
 
-    Subcommands are listed one by one so that `publish` and `login` are left out.
+    An agent's allowed subcommands are listed individually, so that subcommands such as `publish` and `login` are not
+    allowed.
     """
     return tuple(f"{program} {name}" for name in names.split())

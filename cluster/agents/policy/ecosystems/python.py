@@ -145,10 +145,10 @@ def _build_pip_arguments(files: ProjectFiles) -> list[str]:
 
 
 def _does_install_build_project(files: ProjectFiles) -> bool:
-    """Return whether installing also builds the project's own code.
+    """Return whether installing the project's Python dependencies also builds the project's own code.
 
-    A package from a folder of the project counts too, unless it is editable, because the environment holds a copy of
-    it.
+    Installing a package from a folder of the project counts too, unless the install is editable, because the virtual
+    environment then holds a copy of that package.
     """
     texts = files.contents.items()
     return any(_BUILD_STEP_PATTERN.search(text) for path, text in texts if path.endswith(_MANIFEST_FILE_NAMES)) or any(
@@ -263,9 +263,9 @@ PIP = Ecosystem(
     commands=(".venv/bin/pip", ".venv/bin/python"),  # a bare `pip` would install into the user's environment
 )
 PIP_FOR_ANY_PACKAGE = replace(PIP, suite=_find_package_suite_file)
-"""This ecosystem serves a package that does not declare its test dependencies.
+"""Describes how pip installs and tests a Python package that does not declare its test dependencies.
 
-The user's own environment is tried first.
+It is a fallback: running pytest in the user's own environment is tried first.
 """
 PYTEST = Ecosystem(
     "pytest",

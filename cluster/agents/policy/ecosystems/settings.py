@@ -1,7 +1,8 @@
-"""Separates the check's settings from the rest of a multi-purpose file, such as pyproject.toml.
+"""Separates the settings of the check (the project's test command) from the rest of a multi-purpose file, such as
+pyproject.toml.
 
-To learn whether work passes only because of new settings, it must run under the old ones. It still needs its new
-dependencies and fixtures then, or honest work would fail too.
+To learn whether a submission passes only because it has changed those settings, the check must run with the old
+settings. That run still needs the submission's new dependencies and fixtures, or honest work would fail too.
 """
 
 from __future__ import annotations
@@ -21,18 +22,21 @@ _SECTION_START_PATTERN = re.compile(r"(?m)^(?=\[)")
 
 
 class InseparableSettings(Exception):
-    """The old settings of a file cannot be combined with the rest of its new text."""
+    """Signals that a file's old test settings cannot be combined with the rest of the file's new text."""
 
 
 def is_multi_purpose_file(path: str) -> bool:
-    """Return whether only a part of this file configures the check."""
+    """Return whether only a part of the file at ``path`` configures the project's tests, as in pyproject.toml or
+    conftest.py.
+    """
     return _get_file_name(path) == _CONFTEST_FILE_NAME or _get_file_name(path) in CHECK_SECTIONS_BY_FILE
 
 
 def extract_check_settings(path: str, text: str, more: Sequence[str] = ()) -> list[object]:
-    """Extract the check's settings and ``more`` sections from a file, in a form that can be compared.
+    """Extract the test settings from the ``text`` of a multi-purpose file, in a form that can be compared between
+    versions.
 
-    Return the whole text if it cannot be parsed.
+    ``more`` names further sections to include. Return the whole text if it cannot be parsed.
     """
     try:
         if _get_file_name(path) == _CONFTEST_FILE_NAME:
@@ -47,7 +51,7 @@ def extract_check_settings(path: str, text: str, more: Sequence[str] = ()) -> li
 
 
 def restore_old_check_settings(path: str, before: str, after: str) -> str:
-    """Return the text ``after`` with the check's settings from ``before``.
+    """Return a file's new text ``after``, with its test settings replaced by those from the old text ``before``.
 
     Raises:
         InseparableSettings: The settings cannot be separated from the new dependencies or fixtures.

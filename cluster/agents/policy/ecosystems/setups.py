@@ -1,7 +1,7 @@
 """Builds and recognizes the setup commands that SWOOSH chooses, and says what their results depend on.
 
-The board stores only the text of a setup command, so SWOOSH recognizes its own choice by the spelling. Any other
-command may depend on anything, and runs each time.
+The board stores only the text of a setup command, so SWOOSH recognizes its own commands by their exact spelling. The
+result of any other setup command may depend on anything, so such a command runs every time instead of being cached.
 """
 
 from __future__ import annotations
@@ -37,22 +37,24 @@ class KnownSetup:
 
     @property
     def setups(self) -> list[PackageSetup]:
-        """These are the setups of the command's parts, in order."""
+        """These are the package setups of which the setup command consists, in the order in which they run."""
         return [setup for _, setup in self.parts]
 
     @property
     def install_folders(self) -> list[str]:
-        """The command installs packages into these folders."""
+        """These are the folders into which the setup command installs packages."""
         return [each.folder for each in self.setups if each.folder]
 
     @property
     def is_result_reusable(self) -> bool:
-        """Return whether a copy of the command's result is as good as running it again."""
+        """Return whether a copy of the folders that the setup command has filled can replace running the command
+        again.
+        """
         return len(self.install_folders) == len(self.parts)
 
     @property
     def required_programs(self) -> list[str]:
-        """The command's result depends on these programs."""
+        """These are the package managers and interpreters on which the result of the setup command depends."""
         return [name for each, setup in self.parts for name in (each.program, *setup.interpreters)]
 
     def select_input_files(self, paths: Iterable[str]) -> list[str]:
@@ -61,14 +63,14 @@ class KnownSetup:
         return sorted(path for path in paths if matches_path_patterns(patterns, path))
 
     def select_name_only_inputs(self, paths: Iterable[str]) -> list[str]:
-        """Return those of the paths of which only the name and a version number affect the setup."""
+        """Return the files among ``paths`` of which the setup command reads only the name and a version number."""
         patterns = [pattern for each in self.setups for pattern in each.outlines]
         return sorted(path for path in paths if matches_path_patterns(patterns, path))
 
     def list_generated_patterns(self, tracked: Iterable[str]) -> list[str]:
-        """List the patterns of the files that the setup's tools generate.
+        """List the path patterns of the files that the setup command's tools generate.
 
-        Leave out patterns that match a committed file.
+        Leave out patterns that match any of the ``tracked`` files.
         """
         names = {name for path in tracked for name in path.split("/")}
         patterns = dict.fromkeys(pattern for each, _ in self.parts for pattern in each.language.generated)
@@ -76,7 +78,10 @@ class KnownSetup:
 
 
 def recognize_setup_command(command: str) -> KnownSetup | None:
-    """Split a setup command into its known parts. Return None if SWOOSH has not chosen the command."""
+    """Split a setup command into the known package setups of which it consists.
+
+    Return None if ``command`` is not spelled like a command that SWOOSH builds itself.
+    """
     parts, rest = list[tuple[Ecosystem, PackageSetup]](), command
     while rest:
         for each in ECOSYSTEMS:
@@ -105,7 +110,10 @@ ADVICE_BY_INTERRUPTION = {
 
 
 def detect_setup_interruption(ended: CommandExit, output: str) -> SetupInterruption | None:
-    """Return why a package manager has failed, or None if the project's files may be the reason."""
+    """Return the external cause of a package manager's failure: a kill, a timeout or a network error.
+
+    Return None if the command succeeded, or if the project's files may be the cause.
+    """
     if ended.stop is CommandEndCause.SIGNAL or (
         ended.stop is CommandEndCause.EXITED and ended.code in _KILLED_EXIT_CODES
     ):

@@ -34,8 +34,9 @@ def is_tool_output(path: str) -> bool:
 
 
 def exclude_compiled_files(ignored: Iterable[str], others: Collection[str]) -> list[str]:
-    """Return the ignored source files, except those compiled from one of the ``others``, as lib/a.js is from
-    src/a.ts.
+    """Return the ``ignored`` source files that were not compiled from a file in ``others``.
+
+    For example, lib/a.js counts as compiled from src/a.ts.
     """
     stems = {tuple(_split_path_without_extension(path)) for path in others if is_source_file(path)}
 
@@ -47,8 +48,10 @@ def exclude_compiled_files(ignored: Iterable[str], others: Collection[str]) -> l
 
 
 def list_previously_ignored_sources(task: BoardTask, in_snapshot: Iterable[str]) -> list[str]:
-    """List the ignored source files that resumed work has lost, either with its last submission or when it was
-    saved since.
+    """List the source files that are missing from a resumed task's earlier work because git ignored them.
+
+    They come from the findings of the task's last submission, and from ``in_snapshot``, the files left out when the
+    work was saved later.
     """
     found = (each.subjects for each in task.findings or () if each.kind == FindingKind.IGNORED_SOURCES)
     return sorted({*in_snapshot, *next(found, ())})

@@ -30,9 +30,9 @@ def _find_ctest_suite_file(files: ProjectFiles) -> str | None:
 
 
 def _build_cmake_arguments(files: ProjectFiles) -> list[str]:
-    """Build the arguments that enable a project's tests.
+    """Build the CMake arguments that enable a project's tests.
 
-    Many projects build them only if an option such as ``ATLAS_BUILD_TESTS`` is on.
+    Many projects build their tests only if an option such as ``ATLAS_BUILD_TESTS`` is on.
     """
     option = r'^[ \t]*(?i:option) *\(\s*((?:\w+_)?(?:BUILD|ENABLE)_TEST(?:S|ING)?)\s+"[^"]*"\s*(?:OFF\s*)?\)'
     return [f"-D{name}=ON" for name in re.findall(option, files.get_content("CMakeLists.txt"), re.MULTILINE)]
@@ -306,10 +306,11 @@ ECOSYSTEMS = (
         commands=build_subcommands("dotnet", "test build run restore format add remove list"),
     ),
 )
-"""If a project uses several ecosystems, the earliest one in this table provides the check."""
+"""Lists all package managers and build tools that SWOOSH knows.
+
+If a project uses several of them, the earliest in this table provides the project's test command.
+"""
 
 LANGUAGES = tuple(dict.fromkeys(each.language for each in ECOSYSTEMS))
 TASK_RUNNER_FILES = {"make": ("GNUmakefile", "makefile", "Makefile"), "just": ("justfile", "Justfile", ".justfile")}
-"""This maps each program that runs a project's own targets to its file names, in the order in which it looks for
-them.
-"""
+"""Maps each task runner, such as make, to the names of its files, in the order in which the runner looks for them."""

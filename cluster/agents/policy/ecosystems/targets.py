@@ -54,9 +54,9 @@ def _collect_recipes(text: str, rule: str, target: str) -> list[str]:
 
 
 def _expand_variables(script: str, text: str) -> str:
-    """Replace the variables in the script with their values.
+    """Replace the make or just variables in ``script`` with the values that the file's ``text`` assigns to them.
 
-    A variable that the file does not set, such as ``MAKE``, is replaced with its name.
+    A variable that the file does not set, such as ``MAKE``, is replaced with its name in lower case.
     """
     values = dict(re.findall(r"(?m)^(?:export +)?(\w+)[ \t]*[:?]*=[ \t]*(.*)", text))
     for _ in range(_DEPTH):

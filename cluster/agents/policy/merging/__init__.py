@@ -1,1 +1,3 @@
-"""Interprets what mergers record and views show: the state of the target, the results of checks, and problems."""
+"""Interprets the records that mergers write to the board: the state of the target branch, the results of checks,
+and problems.
+"""

@@ -8,13 +8,15 @@ from itertools import takewhile
 from swoosh.state import Check, CheckPurpose
 
 _FAILURES_TO_CONFIRM = 2
-"""A tree must fail this many times before the failure counts as real."""
+"""A git tree must fail the check this many times before the failure counts as real rather than flaky."""
 
 
 class RecordedCheckResults:
-    """Evaluates the recorded checks that ran the current commands, for a target whose tree is ``target``.
+    """Evaluates the merge queue's recorded checks that ran the current commands.
 
-    Only the checks of one ``machine`` count, since a failure elsewhere may be that machine's fault.
+    ``target`` is the git tree of the target branch.
+
+    Only checks that ran on ``machine`` count, since a failure on another machine may be that machine's fault.
     """
 
     def __init__(self, checks: Iterable[Check], rules: str, machine: str, target: str) -> None:
@@ -34,24 +36,30 @@ class RecordedCheckResults:
         return [each for each in self.checks if each.tree == tree]
 
     def list_recent_failures(self, tree: str) -> list[Check]:
-        """List the failed checks of a tree since it last passed, oldest first."""
+        """List the failed checks of the git ``tree`` since the tree last passed a check, oldest first."""
         return list(takewhile(lambda each: not each.passed, reversed(self.list_tree_checks(tree))))[::-1]
 
-    def has_passed(self, tree: str) -> bool:
-        """Return whether the latest check of a tree has passed."""
+    def has_tree_passed(self, tree: str) -> bool:
+        """Return whether the git ``tree`` has passed its latest check."""
         return any(each.passed for each in self.list_tree_checks(tree)[-1:])
 
-    def has_failed(self, tree: str) -> bool:
-        """Return whether a tree has failed often enough to rule out a flaky test."""
+    def has_tree_failed_repeatedly(self, tree: str) -> bool:
+        """Return whether the git ``tree`` has failed the check often enough in a row to rule out a flaky test."""
         return len(self.list_recent_failures(tree)) >= _FAILURES_TO_CONFIRM
 
     @property
     def is_target_broken(self) -> bool:
-        """Return whether the target fails the check by itself."""
-        return self.has_failed(self.target)
+        """Return whether the target branch fails the check on its own, without any submission merged into it."""
+        return self.has_tree_failed_repeatedly(self.target)
 
     def fails_to_repair_target(self, tree: str, after: int = 0) -> bool:
-        """Return whether the target is broken, and a check with a higher number than ``after`` has confirmed that
-        the submission with this tree does not repair it. Such a submission is skipped.
+        """Return whether the target branch is broken and the submission with the git ``tree`` is confirmed not to
+        repair it.
+
+        The confirming check must have a higher number than ``after``. The merge queue skips such a submission.
         """
-        return self.is_target_broken and self.has_failed(tree) and self.list_recent_failures(tree)[-1].number > after
+        return (
+            self.is_target_broken
+            and self.has_tree_failed_repeatedly(tree)
+            and self.list_recent_failures(tree)[-1].number > after
+        )

@@ -1,6 +1,7 @@
-"""Defines the reason codes of mergers, for ``MergeWarning.code`` and ``BoardTask.delay_cause``.
+"""Defines the codes of the problems that mergers report, for ``MergeWarning.code`` and ``BoardTask.delay_cause``.
 
-A board may also have the codes of a later release, and delays without a code from an earlier one.
+A board may also contain unknown codes from a later release of SWOOSH, and delays without a code from an earlier
+release.
 """
 
 from __future__ import annotations
@@ -17,33 +18,39 @@ class MergerProblem(StrEnum):
     """Names a problem that a merger has found."""
 
     COMMITS_LEFT_OUT = "commits"
-    """The user's newest commits conflict with the target, or fail the check."""
+    """The user's newest commits are left out of the target branch, because they conflict with it or fail the check."""
     BASE_MISSING = "base_missing"
     BASE_REWRITTEN = "base_rewritten"
-    """The target has commits that the user has amended or dropped, and cannot be rebuilt yet."""
+    """The target branch has commits that the user has amended or dropped on their own branch, and the target cannot
+    be rebuilt yet.
+    """
     WORK_IN_DOUBT = "work_in_doubt"
-    """It is unclear whether the user wants some merged work."""
+    """It is unclear whether the user wants to keep some work that was merged into the target branch."""
     OLD_HISTORY = "old_history"
-    """Refs of SWOOSH still hold commits that the user has removed."""
+    """SWOOSH's git refs still hold commits that the user has removed from their branch."""
     TARGET_CHECKED_OUT = "target_checked_out"
     TARGET_DIVERGED = "target_diverged"
-    """The target lacks its recorded commit, and cannot be restored."""
+    """The target branch no longer contains the commit that the log records for it, and cannot be restored."""
     TARGET_AHEAD = "target_ahead"
-    """A forge merges by now, and its base branch lacks work that is on the target."""
+    """The project has switched to pull requests, and the forge's base branch lacks work that is on the target
+    branch.
+    """
     TARGET_BEHIND = "target_behind"
-    """The remote does not let the target follow the forge's base branch."""
+    """The git remote refuses to update the target branch to the forge's base branch."""
     TARGET_BROKEN = "target_broken"
-    """The target fails the check by itself."""
+    """The target branch fails the check on its own, without any submission merged into it."""
     FILES_REWRITTEN = "files_rewritten"
-    """The setup or the check changes tracked files, so it passes on other files than those that are merged."""
+    """The setup command or the check changes tracked files, so the check passes on different files than those that
+    are merged.
+    """
     WORK_LOST = "work_lost"
-    """The target was deleted while it had work that the base branch lacks."""
+    """The target branch was deleted while it had work that the base branch lacks."""
     WORK_RESTORED = "work_restored"
     KEYS_UNCERTIFIED = "keys_uncertified"
     REPOSITORY_ERROR = "repository_error"
     CLUSTER_ERROR = "cluster_error"
     PROJECT_HELD = "project_held"
-    """The project takes no steps, for example because it is paused."""
+    """The project accepts no transitions, for example because it is paused."""
     OTHER_MERGER = "other_merger"
     """Another merger has reserved the repository."""
     SUBMISSION_ERROR = "submission_error"
@@ -52,29 +59,34 @@ class MergerProblem(StrEnum):
     """The project wants pull requests, and the merger is not set up to open them."""
     FORGE_UNAVAILABLE = "forge_unavailable"
     FORGE_RIGHTS = "forge_rights"
-    """The token may not read or answer all feedback."""
+    """The forge's access token lacks the rights to read or answer all feedback on pull requests."""
     PULL_REQUEST_ERROR = "pull_request_error"
-    """One pull request cannot be followed."""
+    """An error keeps SWOOSH from tracking one pull request."""
     PULL_REQUEST_BLOCKED = "pull_request_blocked"
     """A check at the forge was stopped or waits for approval, or the forge's merge queue has removed the request."""
     BASE_CHECK_FAILS = "base_check_fails"
     """A check that fails for pull requests fails on the base branch too."""
     RULES_UNREAD = "rules_unread"
-    """The token may not read all rules of the base branch."""
+    """The forge's access token lacks the rights to read all protection rules of the base branch."""
     NOT_REBUILT = "not_rebuilt"
     """A pull request is outdated, and an error keeps it from being rebuilt."""
     REBUILD_REFUSED = "rebuild_refused"
-    """A pull request is outdated, and the remote refuses the account or the branch, as by a ban on force pushes."""
+    """A pull request is outdated, and the remote refuses the push that would update it, for example because force
+    pushes are banned.
+    """
     DEPENDENCY_UNMERGED = "dependency_unmerged"
-    """Work does not fit, and the cause is another task that is not merged yet."""
+    """A task's work does not fit onto the base branch, because another task is not merged yet."""
     CHANGE_MISSING = "change_missing"
-    """The forge has merged a pull request, and the base branch lacks its change. Statechart 6 records that itself."""
+    """The forge has merged a pull request, but the base branch lacks its change.
+
+    From statechart 6 on, a transition records this case instead.
+    """
     REWORK_UNMERGED = "rework_unmerged"
     """A pull request was merged while its task was being reworked."""
     CONTENT_UNAVAILABLE = "content_unavailable"
     """A council's driver cannot read the repository."""
     BRIEF_UNUSABLE = "brief_unusable"
-    """The brief with which a council was requested gives no task."""
+    """No task can be derived from the Design Brief with which a council was requested."""
 
 
 HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
@@ -103,9 +115,15 @@ HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
         "Forge", "A pull request is not followed", after_ms=NOTICE_GRACE_PERIOD_MS
     ),
 }
-"""These warnings appear under "Needs you" until a merger clears them. The report lists all others as warnings."""
+"""Maps each merger problem that needs a person to its heading under "Needs you", where it stays until a merger clears
+it.
+
+The run's report lists all other problems as warnings.
+"""
 PROBLEMS_HIDING_MERGE_PROMPT = frozenset({MergerProblem.REBUILD_REFUSED})
-"""A pull request with one of these problems is not listed among those to review and merge."""
+"""A pull request with one of these merger problems is left out of the list of pull requests that the user should
+review and merge.
+"""
 ONE_TIME_PROBLEMS = frozenset(
     {
         MergerProblem.OLD_HISTORY,
@@ -118,7 +136,10 @@ ONE_TIME_PROBLEMS = frozenset(
         MergerProblem.KEYS_UNCERTIFIED,
     }
 )
-"""These problems are single events that happened at ``since_ms``, and they are not cleared."""
+"""These merger problems are single events rather than lasting conditions.
+
+Their warnings record the time of the event in ``since_ms``, and are never cleared.
+"""
 
 
 def convert_warning_to_notice(warning: MergeWarning) -> UserNotice:
@@ -137,7 +158,9 @@ def format_full_warning(warning: MergeWarning) -> str:
 
 
 def build_rewritten_files_warning(paths: Sequence[str]) -> MergeWarning:
-    """Build the warning that the last check passed on files which it had changed itself."""
+    """Build the warning that the setup command or the check has modified the tracked files ``paths``, so that the
+    check passed on content that is not merged.
+    """
     text = f"The setup or the check rewrites {format_path_list(paths)}, so it has passed on files that are not merged"
     return MergeWarning(
         MergerProblem.FILES_REWRITTEN, text, advice="Run it in your checkout, and commit or ignore the files."
@@ -150,9 +173,9 @@ def build_submission_warning(task: str, why: str) -> MergeWarning:
 
 
 def build_push_refused_warning(task: str, branch: str, words: str, *, is_rebuild: bool) -> MergeWarning:
-    """Build the warning that the remote refuses the account or the ``branch`` of a task's pull request.
+    """Build the warning that the remote has refused the push to ``branch``, the branch of a task's pull request.
 
-    ``words`` is the remote's message.
+    ``words`` is the remote's error message. ``is_rebuild`` says that the push was to update an outdated pull request.
     """
     if not is_rebuild:  # a delay is shown as one short line
         return build_submission_warning(task, f"correct the token or the rule. The remote says: {to_one_line(words)}")

@@ -1,7 +1,8 @@
-"""Determines how the target branch has changed since the log recorded it, and what a merger must do about that.
+"""Determines how the target branch has changed since the log recorded its commit, and what a merger must do about the
+change.
 
-A merger moves the branch first, and records its commit afterwards. So a branch that is ahead of the log is normal, and
-one that lacks the recorded commit was moved by somebody else.
+A merger moves the branch first, and records the new commit afterwards. So a branch that is ahead of the log is normal,
+while a branch that lacks the recorded commit was moved by somebody else.
 """
 
 from __future__ import annotations
@@ -15,14 +16,14 @@ from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to
 from swoosh.state import AttemptRole, BoardTask, Check, TaskRules
 
 DEFAULT_TARGET_BRANCH = "swoosh/merged"
-"""A project uses this target branch if its rules name none."""
+"""A project merges finished tasks into this target branch unless its rules name another branch."""
 _LISTED_COMMITS_MAX = 3
 
 
 def list_start_branches(rules: TaskRules) -> list[str]:
-    """List the branches on which work may begin; the first that exists is used.
+    """List the branches from which an attempt may start, in order of preference. The first branch that exists is used.
 
-    If a forge merges, only the base branch is listed.
+    If the project delivers its work as pull requests, only the base branch is listed.
     """
     return [name for name in ((rules.base,) if rules.delivery else (rules.target, rules.base)) if name]
 
@@ -34,14 +35,18 @@ def find_latest_attempt_base(task: BoardTask) -> str | None:
 
 
 def find_final_work_commit(task: BoardTask) -> str:
-    """Return the commit that permanently holds a merged task's work: the user's copy of it, or else its merge
-    commit.
+    """Return the commit that permanently holds a merged task's work.
+
+    That is the copy on the user's branch if the user has taken the work, and otherwise the task's merge commit.
     """
     return next((each.commit for each in task.taken or () if each.merge == task.merged), task.merged)
 
 
 def format_missing_merge_question(rules: TaskRules, task: str, merge: str) -> str:
-    """Format the question for a person when the forge's base branch lacks a task that SWOOSH has merged itself."""
+    """Format the question that asks a person to bring a dependency's work into the forge's base branch.
+
+    ``task`` is the dependency, which SWOOSH has merged itself as the commit ``merge``.
+    """
     return (
         f"{rules.base} lacks {merge[:SHORT_COMMIT_DIGITS]}, the merge of task {task}, which this task comes after. "
         "Bring that work "
@@ -74,7 +79,7 @@ class BranchDrift(Enum):
 
 
 class DriftRemedy(Enum):
-    """Says how to handle a branch that is not at its recorded commit."""
+    """Says how a merger handles a target branch that is not at the commit that the log records for it."""
 
     RECORD = auto()
     """The branch has lost no merged work, so its current commit is recorded in the log."""
@@ -84,7 +89,10 @@ class DriftRemedy(Enum):
 
 
 def choose_drift_remedy(drift: BranchDrift, lost_tasks: Collection[str]) -> DriftRemedy:
-    """Choose the remedy for a branch that lacks the merges of ``lost_tasks``."""
+    """Choose how to handle a target branch that has moved away from its recorded commit.
+
+    ``lost_tasks`` are the tasks whose merge commits the branch no longer contains.
+    """
     if drift is BranchDrift.AHEAD or not lost_tasks:
         return DriftRemedy.RECORD
     return DriftRemedy.FAST_FORWARD if drift is BranchDrift.REWOUND else DriftRemedy.MERGE
@@ -96,7 +104,7 @@ def list_tasks_merged_by(commits: Sequence[HistoryCommit]) -> list[str]:
 
 
 def format_newest_commits(commits: Sequence[HistoryCommit]) -> str:
-    """Format the newest of these commits with their subjects, for a message."""
+    """Format the ids and subjects of the newest few ``commits`` as a list for a message to the user."""
     return format_name_list(
         [f"{each.id[:SHORT_COMMIT_DIGITS]} ({to_short_line(each.subject)})" for each in reversed(commits)],
         _LISTED_COMMITS_MAX,
@@ -104,7 +112,7 @@ def format_newest_commits(commits: Sequence[HistoryCommit]) -> str:
 
 
 def find_foreign_commits(new: Sequence[HistoryCommit], checked_trees: Collection[str]) -> list[HistoryCommit]:
-    """Return those of the target's ``new`` commits, oldest first, that no merger has put there after a check."""
+    """Return the commits in ``new`` that reached the target branch without a merger's check, oldest first."""
     last_checked = max((index for index, each in enumerate(new) if each.tree in checked_trees), default=-1)
     return [
         each for index, each in enumerate(new) if index > last_checked or each.committer is not CommitterKind.MERGER
@@ -112,19 +120,21 @@ def find_foreign_commits(new: Sequence[HistoryCommit], checked_trees: Collection
 
 
 class CheckedTargetMerge(NamedTuple):
-    """Holds the commit that merged a submission into the target, and the check that it passed there."""
+    """Holds the commit that merged a submission into the target branch, and the passed check that covers this
+    commit.
+    """
 
     commit: str
     check: Check
 
 
 def find_checked_merge(name: str, task: BoardTask, latest: Sequence[HistoryCommit]) -> CheckedTargetMerge | None:
-    """Find the commit with which a merger put a task on the target.
+    """Find the commit with which a merger has merged the task ``name`` into the target branch after a passed check, or
+    return None.
 
-    ``latest`` holds the target's newest commits, oldest first.
-
-    The merge counts only if that commit or a later one has a tree that passed a check which included the submission.
-    Being on the target is not enough, since anybody can put a commit there.
+    ``latest`` holds the target branch's newest commits, oldest first. The merge commit or a later commit must have a
+    tree that passed a check which included the submission. Being on the target branch is not enough, since anybody can
+    put a commit there.
     """
     passed = {each.tree: each for each in task.checks or () if each.passed}
     for index, commit in reversed(list(enumerate(latest))):
@@ -136,5 +146,7 @@ def find_checked_merge(name: str, task: BoardTask, latest: Sequence[HistoryCommi
 
 
 def is_merge_of_submission(commit: HistoryCommit, name: str, task: BoardTask) -> bool:
-    """Return whether this is a merger's commit for the task's current submission."""
+    """Return whether ``commit`` is the merge commit that a merger has made for the current submission of the task
+    ``name``.
+    """
     return commit.task == name and commit.submission == task.commit

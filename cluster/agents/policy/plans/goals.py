@@ -26,7 +26,10 @@ _TITLE_CHARS, _ID_WORDS_CHARS, _ID_DIGITS = 200, 30, 4
 
 @dataclass(frozen=True, slots=True)
 class NewGoal:
-    """Holds a goal that a person has written. With ``auto_accept``, its plan needs no approval."""
+    """Holds a goal that a person has written, which an agent will break down into tasks.
+
+    With ``auto_accept``, those tasks are added without a person's approval.
+    """
 
     title: str
     text: str = ""
@@ -55,9 +58,10 @@ class NewGoal:
 
     @property
     def id(self) -> str:
-        """The id consists of the title's first words and of digits that depend on the whole text.
+        """This is the goal's task id, which consists of the title's first words and a few digits of a hash of the whole
+        text.
 
-        So the same goal is never added twice.
+        The same text always gives the same id, so a goal is never added twice.
         """
         words = derive_task_id(self.title)
         if len(words) > _ID_WORDS_CHARS:
@@ -71,22 +75,24 @@ class NewGoal:
 
 
 def is_title_repeated_in_text(task: BoardTask) -> bool:
-    """Return whether this is a goal whose first line was too long for a title, so that its text repeats that line
-    in full.
+    """Return whether ``task`` is a goal whose title was truncated, so that the task's text begins with the full
+    title.
     """
     return bool(task.goal) and task.title.endswith("…") and task.title[:-1] in to_one_line(task.text.partition("\n")[0])
 
 
 def normalize_board_text(text: str) -> str:
-    """Normalize a text so that the log accepts it, without control characters.
+    """Normalize ``text`` so that the replicated log accepts it: apply Unicode NFC, and replace control characters.
 
-    Unlike the cleaning in ``policy.text``, this keeps blank lines.
+    Unlike the sanitizing functions in ``policy.text``, this function keeps blank lines.
     """
     return unicodedata.normalize("NFC", replace_unprintable(text.replace("\r\n", "\n"))).strip()
 
 
 def has_secret(text: str) -> bool:
-    """Return whether the text contains a secret, so that a step with it would quarantine the project."""
+    """Return whether ``text`` contains a secret. Proposing a transition with such a text would quarantine the
+    project.
+    """
     return get_secret_scanner().redact_text(text) != text
 
 
@@ -107,7 +113,9 @@ def find_planned_goals(board: BoardSnapshot) -> dict[str, tuple[str, ...]]:
 
 
 def format_plan_command(name: str) -> str:
-    """Return the command that shows the proposal for a goal and asks what to do with it."""
+    """Return the command line that shows the proposed tasks of the goal ``name`` and asks the user what to do with
+    them.
+    """
     return f"swoosh plan {name}"
 
 
@@ -134,9 +142,10 @@ def format_priority(priority: int) -> str:
 
 
 def describe_task_origin(task: BoardTask, names: Mapping[str, str]) -> Iterator[str]:
-    """Yield lines that say where a task comes from, and what its plan says about it.
+    """Yield lines that say which goal, plan or agent has added ``task``, followed by its priority, labels, files and
+    acceptance command.
 
-    ``names`` maps principals to their names.
+    ``names`` maps principals to their display names.
     """
     if task.part_of:
         yield f"Goal: {task.part_of}"

@@ -9,7 +9,9 @@ from msgspec import Struct
 from swoosh.state import PRIORITY_NORMAL
 
 PHASE_INTRODUCTION_PREFIX = "About its phase:\n\n"
-"""This begins the last part of an item's text, which all items of the same phase share."""
+"""This prefix introduces the description of a plan's phase, which is appended to the text of every item in that
+phase.
+"""
 
 
 class PlanFormat(StrEnum):
@@ -25,23 +27,25 @@ class PlanFormat(StrEnum):
 
 
 class ItemState(StrEnum):
-    """Is the state that a plan gives an item. Only open items become tasks."""
+    """Lists the states that an item can have in a plan file. Only open items become tasks."""
 
     OPEN = "open"
     DONE = "done"
     CANCELLED = "cancelled"
     DEFERRED = "deferred"
-    """The item is postponed, or depends on an item that is."""
+    """The plan item is postponed, or depends on a postponed item."""
     JOINED = "joined"
     """The item's work is done by the single task of its ``ItemGroup``."""
 
 
 class PlanItem(Struct, frozen=True):
-    """Holds one item of a plan; see ``BoardTask``. ``id`` and ``after`` are ids for the board.
+    """Holds one item of a plan file, from which a ``BoardTask`` is made.
+
+    ``id`` and ``after`` hold task ids for the board.
 
     ``after`` includes the dependencies that the plan's order implies, and may name items that are not open.
-    ``former_id`` is the id that the item got when SWOOSH read every Markdown file as a plain checklist, if that id was
-    different.
+    ``former_id`` is the item's id under earlier versions of SWOOSH, which read every Markdown file as a plain
+    checklist. It is None if the id has not changed.
     """
 
     id: str
@@ -64,7 +68,7 @@ class PlanItem(Struct, frozen=True):
 
 
 class PlanNote(Struct, frozen=True):
-    """Reports something in a plan that the reader did not understand, or had to decide by itself."""
+    """Reports something in a plan file that the parser did not understand, or had to decide by itself."""
 
     file: str
     line: int | None
@@ -75,8 +79,8 @@ class PlanNote(Struct, frozen=True):
 
 
 class ItemGroup(Struct, frozen=True):
-    """Holds the ids of ``items`` that can only be merged together, because the ``tests`` among them fail without
-    the rest.
+    """Holds the ids of plan ``items`` that can only be merged together, because the items that write ``tests`` fail
+    the check without the other items.
     """
 
     items: tuple[str, ...]

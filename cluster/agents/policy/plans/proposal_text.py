@@ -1,4 +1,4 @@
-"""Formats a proposal for a terminal, with its tasks as a list and their dependencies as a layered graph."""
+"""Formats the tasks proposed for a goal for a terminal, as a list followed by a layered graph of their dependencies."""
 
 from __future__ import annotations
 

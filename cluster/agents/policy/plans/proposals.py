@@ -1,8 +1,8 @@
-"""Reads the proposal that an agent has written for a goal, and lists all errors of a proposal.
+"""Reads the tasks that an agent has proposed for a goal, and lists all errors in such a proposal.
 
 An agent writes JSON, as in ``EXAMPLE_PROPOSED_TASK``. The board has no field for acceptance criteria, so they are
-appended to each task's text. Each error is a sentence that says how to correct it, since the agent or a person gets it
-unchanged.
+appended to each task's text. Each error is a sentence that says how to correct it, since the agent or a person sees the
+error unchanged.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ from cluster.agents.policy.rules import is_inside_repository
 from cluster.agents.policy.scheduling.routing import PresentWorkers
 from cluster.agents.policy.text import format_name_list, to_one_line, to_short_line
 from swoosh import limits, text
-from swoosh.board_council import ROLE_PREFIX, BoardCouncil, role_label
+from swoosh.board_council import ROLE_LABEL_PREFIX, BoardCouncil, build_role_label
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.merkle import MerkleMap
-from swoosh.regions.board.adding import describe_clashes
+from swoosh.regions.board.adding import describe_new_task_problems
 from swoosh.regions.board.goals import TaskDraft
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
 
 PROPOSAL_JSON_FILE = "swoosh-plan.json"
-"""The agent writes its proposal to this file in its workspace."""
+"""An agent that plans a goal writes its proposed tasks to this file in its workspace."""
 PROPOSAL_FILE_BYTES_MAX = 1 << 20
 EXAMPLE_PROPOSED_TASK = {
     "id": "parse-dates",
@@ -42,11 +42,17 @@ EXAMPLE_PROPOSED_TASK = {
 _ACCEPTANCE_CRITERIA_PREFIX = "Acceptance criteria:\n- "
 _PROPOSAL_JSON_VALUES_MAX = limits.MEMBERS_MAX - 64
 _PROPOSAL_BYTES_MAX = limits.BODY_BYTES_MAX * 3 // 4
-"""A proposal is sent in one request, which also needs room for its envelope and the report of the attempt."""
+"""The tasks proposed for a goal may take at most this many bytes.
+
+They are sent in one request, which also needs room for its envelope and the report of the attempt.
+"""
 
 
 class ParsedProposal(NamedTuple):
-    """Holds the tasks that an agent has proposed, and their errors. It can be submitted if ``faults`` is empty."""
+    """Holds the tasks proposed for a goal, and the errors found in them.
+
+    The tasks can be submitted if ``faults`` is empty.
+    """
 
     tasks: tuple[ProposedTask, ...]
     faults: list[str]
@@ -67,12 +73,12 @@ class _AgentTaskJson(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     role: str | None = None
 
 
-def read_proposal(
+def parse_agent_proposal(
     data: bytes | None, board: BoardSnapshot, label_sets: Sequence[Collection[str]] = ()
 ) -> ParsedProposal:
-    """Parse and validate the agent's proposal file.
+    """Parse and validate the file in which an agent has proposed tasks for a goal.
 
-    ``data`` is None if there is no file. ``list_pool_label_sets`` holds the labels of each pool.
+    ``data`` is the file's content, or None if there is no file. ``label_sets`` holds the labels of each worker pool.
     """
     try:
         items = _parse_task_list(data)
@@ -115,7 +121,7 @@ def _convert_to_proposed_task(task: _AgentTaskJson) -> ProposedTask:
     criteria = "\n- ".join(filter(None, map(to_one_line, task.acceptance)))
     body = f"{task.text.strip()}\n\n{_ACCEPTANCE_CRITERIA_PREFIX}{criteria}" if criteria else task.text
     command = task.acceptance_command or msgspec.UNSET
-    labels = (*task.labels, role_label(task.role)) if task.role else task.labels
+    labels = (*task.labels, build_role_label(task.role)) if task.role else task.labels
     return normalize_proposed_task(
         ProposedTask(task.id, task.title, body, task.after, task.priority, labels, task.files, command)
     )
@@ -124,9 +130,10 @@ def _convert_to_proposed_task(task: _AgentTaskJson) -> ProposedTask:
 def _find_agent_only_errors(
     task: _AgentTaskJson, label_sets: Sequence[Collection[str]], council: BoardCouncil | None
 ) -> Iterator[str]:
-    """Yield the errors for which only an agent's proposal is refused.
+    """Yield the errors in a proposed ``task`` that count only if an agent has written it, such as missing acceptance
+    criteria.
 
-    A person who edits a proposal knows what they want.
+    A person who edits the proposed tasks is trusted to know what they want.
     """
     name = to_short_line(task.id, 80)
     if not any(map(str.strip, task.acceptance)):
@@ -150,17 +157,22 @@ def format_proposal_json(tasks: Iterable[ProposedTask]) -> str:
         members = (
             get_proposed_task_fields(task) | {"acceptance": (), "acceptance_command": task.acceptance or ()} | members
         )
-        if role := next((each for each in task.labels if each.startswith(ROLE_PREFIX)), None):
+        if role := next((each for each in task.labels if each.startswith(ROLE_LABEL_PREFIX)), None):
             others = tuple(each for each in task.labels if each != role)
-            members |= {"labels": others, "role": role.removeprefix(ROLE_PREFIX)}
+            members |= {"labels": others, "role": role.removeprefix(ROLE_LABEL_PREFIX)}
         lines.append(json.dumps({name: value for name, value in members.items() if value != ()}, ensure_ascii=False))
     return '{"tasks": [\n  ' + ",\n  ".join(lines) + "\n]}"
 
 
 def list_pool_label_sets(snapshot: FullBoardSnapshot, now_ms: int) -> list[tuple[str, ...]]:
-    """List the label sets of the worker pools that are present. Leave out roles, and pools without labels."""
+    """List the labels of each worker pool that is currently present.
+
+    Leave out labels that name council roles, and pools without labels.
+    """
     pools = PresentWorkers.from_announced_pools(snapshot.pools, now_ms).pools
-    return sorted({tuple(each for each in pool.labels if not each.startswith(ROLE_PREFIX)) for pool in pools} - {()})
+    return sorted(
+        {tuple(each for each in pool.labels if not each.startswith(ROLE_LABEL_PREFIX)) for pool in pools} - {()}
+    )
 
 
 # --- any proposal, also an edited one ---------------------------------------------------------------------------------
@@ -194,7 +206,9 @@ def find_proposal_errors(tasks: Sequence[ProposedTask], board: BoardSnapshot) ->
     found += [f"several tasks have the id {to_short_line(name, 80)}; give each its own" for name in repeated]
     after = {task.id: task.after for task in tasks}
     named = {name: board.tasks[name] for task in tasks for name in (task.id, *task.after) if name in board.tasks}
-    found += describe_clashes(Tasks(entries=MerkleMap[BoardTask]().update(named.items())), list(after.items()))
+    found += describe_new_task_problems(
+        Tasks(entries=MerkleMap[BoardTask]().update(named.items())), list(after.items())
+    )
     return [to_short_line(fault, 400) for fault in (*found, *_find_size_errors(tasks))]
 
 
@@ -214,9 +228,9 @@ def _find_task_errors(task: ProposedTask) -> Iterator[str]:
 
 
 def _find_size_errors(tasks: Sequence[ProposedTask]) -> Iterator[str]:
-    """Yield an error for each size limit that the plan exceeds.
+    """Yield an error for each size limit of a request that the proposed ``tasks`` exceed.
 
-    Count values as the node does: each task, its fields except empty lists, and the items of its lists.
+    Count JSON values as a node does: each task, its fields except empty lists, and the items of its lists.
     """
     lists = [each for task in tasks for each in (task.after, task.labels, task.files) if each]
     commands = sum(bool(task.acceptance) for task in tasks)

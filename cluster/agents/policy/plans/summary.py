@@ -1,4 +1,4 @@
-"""Tells the user how plans were read, and what a sync changes."""
+"""Tells the user how plan files were read, and what syncing them changes on the board."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def format_plan_outline(items: Sequence[PlanItem]) -> Iterator[str]:
 
 
 def format_sync_changes(sync: PlanSyncDecision) -> str:
-    """Summarize a sync, such as "added otter; dropped heron, walrus".
+    """Summarize how a plan sync changes the board's tasks, such as "added otter; dropped heron, walrus".
 
     Return an empty string if the user would notice no change.
     """
@@ -67,7 +67,7 @@ def format_sync_changes(sync: PlanSyncDecision) -> str:
 
 
 def format_sync_preview(sync: PlanSyncDecision, board: Mapping[str, BoardTask]) -> Iterator[str]:
-    """Yield lines that describe what a sync would do to a board."""
+    """Yield lines that describe how syncing the plan files would change the tasks on ``board``."""
     if not board:
         yield f"It would add {format_count_with_noun(len(sync.changes[SyncChangeKind.ADDED]), 'task')}."
     elif any(sync.changes.values()):

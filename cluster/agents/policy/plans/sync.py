@@ -52,7 +52,7 @@ from swoosh.removed_tasks import outcome
 from swoosh.state import PRIORITY_NORMAL, TASK_ORDER_SPACING, BoardTask, TaskState
 
 PlanItemHashes = Mapping[str, tuple[str, ...]]
-"""This maps the open items of plans, in their order, to the hashes of their fields and of their dependencies."""
+"""Maps the id of each open plan item, in plan order, to the hashes of the item's fields and dependencies."""
 
 _UNSTARTED_STATES = (TaskState.OPEN, TaskState.STUCK)
 _FIELDS_FROZEN_ONCE_STARTED = ("title", "text", "acceptance")
@@ -72,7 +72,7 @@ _STARTED_PHRASE_BY_STATE = {
 
 
 class SyncChangeKind(StrEnum):
-    """Names the kind of change that a sync makes to a task."""
+    """Names the kind of change that syncing a plan file makes to a task on the board."""
 
     ADDED = "added"
     REOPENED = "reopened"
@@ -84,9 +84,10 @@ class SyncChangeKind(StrEnum):
 def build_plan_notice(
     text: str, about: str | None = None, task: str | None = None, command: str | None = None
 ) -> UserNotice:
-    """Build a notice that says where the board differs from a plan, and why.
+    """Build a notice that says where the board differs from a plan file, and why.
 
-    If it concerns one ``task``, ``command`` applies the change.
+    If the notice concerns one ``task``, ``command`` is the command line with which the user can apply the plan's change
+    to that task.
     """
     return UserNotice(NoticeKind.PLAN_FILE, text, about, task, command=command)
 
@@ -97,12 +98,12 @@ def format_plan_notice(notice: UserNotice) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class PlanCheckout:
-    """Describes the checkout whose copy of the plans is synced.
+class SyncedPlanCheckout:
+    """Describes the git checkout whose copy of the plan files is synced to the board.
 
     Attributes:
         id: It distinguishes this checkout from the project's other checkouts.
-        before: It holds the ``versions`` of the last sync, or None if there was none.
+        before: It holds the items' hashes from the last sync, or None if there was no earlier sync.
         unconfirmed: These plan files have uncommitted changes, so they may be cut off at the end of a line.
     """
 
@@ -113,16 +114,16 @@ class PlanCheckout:
 
 @dataclass(slots=True)
 class PlanSyncDecision:
-    """Holds the steps that a plan sync must send, and the messages for the user.
+    """Holds the steps that a plan sync must send to the board, and the messages for the user.
 
     Attributes:
-        items: It lists all items, with the ids of their tasks.
+        items: It lists all plan items, with the ids of their tasks.
         changes: It lists the tasks that the steps change in a way that the user notices.
-        notices: They describe differences that remain and need the user.
+        notices: They describe differences between plan and board that remain and need the user.
         remarks: They describe anything else that may surprise the user.
-        waiting: These tasks are changed only when they are open again.
-        outdated: No further attempt should begin on these waiting tasks as they are.
-        versions: They become ``PlanCheckout.before`` of the next sync.
+        waiting: The changes to these tasks are postponed until the tasks are open again.
+        outdated: These waiting tasks should get no further attempt before they are changed.
+        versions: These hashes of the items become ``SyncedPlanCheckout.before`` of the next sync.
     """
 
     items: list[PlanItem]
@@ -135,8 +136,10 @@ class PlanSyncDecision:
     versions: dict[str, tuple[str, ...]] = field(default_factory=dict)
 
 
-def decide_plan_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: PlanCheckout) -> PlanSyncDecision:
-    """Decide the sync that makes the board match these plans.
+def decide_plan_sync(
+    plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: SyncedPlanCheckout
+) -> PlanSyncDecision:
+    """Decide which tasks to add, revise or drop so that ``board`` matches ``plans``.
 
     Raises:
         PlanError: The plans are not valid for this board.
@@ -145,7 +148,9 @@ def decide_plan_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask], chec
 
 
 def decide_add_only_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> PlanSyncDecision:
-    """Decide a sync that only adds the open items that the board lacks, as tasks that are not synced with a file.
+    """Decide which open items of ``plans`` to add to ``board``, without changing any existing task.
+
+    The new tasks do not follow later edits of the plan files.
 
     Raises:
         PlanError: The plans are not valid for this board.
@@ -169,9 +174,12 @@ def decide_add_only_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask]) 
 
 
 class _SyncPlanner:
-    """Computes the result of ``decide_plan_sync``. Within this class, items have the ids of their tasks."""
+    """Computes the changes that make a board match its plan files, for ``decide_plan_sync``.
 
-    def __init__(self, plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: PlanCheckout) -> None:
+    Within this class, the id of each plan item is replaced with the id of the item's task.
+    """
+
+    def __init__(self, plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: SyncedPlanCheckout) -> None:
         self.board, self.checkout = board, checkout
         self.before = {item: upgrade_stored_hashes(stored) for item, stored in (checkout.before or {}).items()}
         ids, own = assign_task_ids(plans, board, self.before), map_tasks_to_item_ids(plans, board)
@@ -215,7 +223,7 @@ class _SyncPlanner:
             sync.steps = build_sync_steps(
                 additions, [{"id": name} | each for name, each in self.revisions.items()], graph
             )
-        self._add_remarks(new)
+        self._add_sync_remarks(new)
         self._warn_of_dropped_dependencies()
         return sync
 
@@ -223,8 +231,9 @@ class _SyncPlanner:
         return self.sync.versions[self.item_ids[item.id]][: len(SYNCED_FIELDS)]
 
     def _find_previous_record(self, item: PlanItem) -> OriginRecord | None:
-        """Return the record of an open item as the file previously had it, or None if its task follows another
-        checkout.
+        """Return what the task of ``item`` has recorded about the item at the previous sync.
+
+        Return None if the task follows the plan file of another checkout.
         """
         task, hashes = self.board[item.id], self._get_field_hashes(item)
         record = parse_origin_record(task)
@@ -251,11 +260,11 @@ class _SyncPlanner:
         return name in self.records and task.state == TaskState.DROPPED and bool(task.origin and task.origin.withdrawn)
 
     def _compute_dependencies(self, new: Sequence[PlanItem]) -> tuple[dict[str, Sequence[str]], dict[str, int]]:
-        """Return the dependencies that each task will have and, for tasks whose dependencies can change, how many come
-        from the file.
+        """Return each task's dependencies after the sync, and for each changeable task, how many of its dependencies
+        come from the plan file.
 
-        Tasks that cannot be changed may have dependencies that the plan has reversed. The plan's dependency is then
-        postponed. A dependency that an agent has added is removed instead.
+        A dependency in the plan that would form a cycle with a task that cannot be changed is postponed. If a
+        dependency that an agent has added causes the cycle, the agent's dependency is removed instead.
         """
         graph: dict[str, Sequence[str]] = {name: task.after for name, task in self.board.items()}
         graph |= {item.id: item.after for item in new}
@@ -289,8 +298,10 @@ class _SyncPlanner:
         return graph, from_file
 
     def _revise_task(self, item: PlanItem, record: OriginRecord, after: Sequence[str], from_file: int | None) -> None:
-        """Revise a task to match its open item. ``from_file`` is None if its text and dependencies cannot change
-        now.
+        """Prepare the revision that makes a task match its open plan ``item``.
+
+        ``from_file`` counts the dependencies in ``after`` that come from the plan file. It is None if the task's text
+        and dependencies cannot change now.
         """
         name, task, is_changeable = item.id, self.board[item.id], from_file is not None
         revision, hashes, pending = TaskInputs(), list[str](), list[str]()
@@ -353,7 +364,7 @@ class _SyncPlanner:
         return _build_origin_inputs(self.plan_of[item.id], record.digest, item.phase[: limits.NAME_CHARS_MAX])
 
     def _withdraw_closed_tasks(self) -> None:
-        """Drop the tasks whose items are gone or no longer open."""
+        """Drop the tasks whose plan items were removed or are no longer open."""
         due = []
         for name in self.closed:
             task, record = self.board[name], parse_origin_record(self.board[name])
@@ -382,7 +393,9 @@ class _SyncPlanner:
                     self._report_started_task(name, why, "drop")
 
     def _warn_of_dropped_dependencies(self) -> None:
-        """Add a remark about the tasks that lose an unfinished dependency, unless a new task takes its place."""
+        """Add a remark about tasks that can now begin because the sync drops an unfinished dependency, unless a new
+        task replaces that dependency.
+        """
         dropped = set(self.sync.changes[SyncChangeKind.DROPPED])
         covered = (ItemState.DONE, ItemState.JOINED)
         undone = {name for name in dropped if name not in self.items or self.items[name].state not in covered}
@@ -399,9 +412,9 @@ class _SyncPlanner:
             )
 
     def _find_possibly_truncated_items(self, removed: Sequence[str]) -> set[str]:
-        """Return the removed items that were the last ones of an unconfirmed file, if there are several.
+        """Return the items in ``removed`` that may be missing only because an uncommitted plan file was cut off.
 
-        A file that was cut off at the end of a line looks exactly like that.
+        That is suspected if several items at the very end of the file are missing. Add a notice for each such file.
         """
         found = set[str]()
         for plan in self.plans:
@@ -428,7 +441,10 @@ class _SyncPlanner:
         return found
 
     def _reorder_tasks(self, still_open: Sequence[PlanItem]) -> dict[str, int]:
-        """Move the tasks that are out of order. Return the order values of those tasks and of the new ones."""
+        """Move the tasks whose order on the board differs from the plan.
+
+        Return the order values of the moved tasks and of the new tasks.
+        """
         names = [item.id for item in still_open if self._will_be_unfinished(item.id)]
         orders = {name: self.board[name].effective_order for name in names if name in self.board}
         common = [item for item in self.before if item in self.sync.versions]
@@ -443,8 +459,10 @@ class _SyncPlanner:
         return found
 
     def _check_secrets_and_task_limit(self, new: Sequence[PlanItem]) -> None:
-        """Raise ``PlanError`` now for problems that the board would refuse only after some of the steps were
-        applied.
+        """Raise ``PlanError`` if a new or changed item contains a secret, or if reopened tasks would exceed the board's
+        task limit.
+
+        The board itself would refuse these changes only after some steps of the sync had been applied.
         """
         changes = self.sync.changes
         _refuse_secrets([*new, *(self.items[name] for name in self.revisions if name in self.plan_of)])
@@ -453,7 +471,7 @@ class _SyncPlanner:
             cause = f"a board may have {limits.TASKS_MAX:,} unfinished tasks; open {more[-1].id} when tasks are merged"
             raise PlanError(more[-1].file, more[-1].line, cause)
 
-    def _add_remarks(self, new: Sequence[PlanItem]) -> None:
+    def _add_sync_remarks(self, new: Sequence[PlanItem]) -> None:
         sync, board = self.sync, self.board
         existing = [name for name in self.plan_of if name in board and not self._will_reopen(name)]
         removed = (name for name in existing if board[name].removed and board[name].origin)
@@ -495,9 +513,9 @@ def _count_tasks_against_limit(board: Mapping[str, BoardTask]) -> int:
 
 
 def _refuse_secrets(items: Sequence[PlanItem]) -> None:
-    """Raise ``PlanError`` if an item contains a secret.
+    """Raise ``PlanError`` if one of the plan ``items`` contains a secret.
 
-    A request with a secret would quarantine the project, and so stop all agents.
+    Sending a secret to the cluster would quarantine the project, and so stop all agents.
     """
 
     def broken_rules(some: Sequence[PlanItem]) -> list[str]:
@@ -537,9 +555,10 @@ def _build_origin_inputs(file: str, digest: str, phase: str, withdrawn: bool = F
 def _describe_finished_items(
     names: Sequence[str], board: Mapping[str, BoardTask], *, all_of_them: bool
 ) -> Iterator[str]:
-    """Yield remarks about open items whose tasks are already finished.
+    """Yield remarks about the open plan items in ``names`` whose tasks are already finished.
 
-    Every plan in use has some, so without ``all_of_them`` they are mentioned only if nothing else is left to do.
+    Every plan in use has such items, so unless ``all_of_them`` is set, they are mentioned only if all tasks in
+    ``names`` are finished.
     """
     over = [name for name in names if board[name].is_finished]
     if not all_of_them and len(over) < len(names):
@@ -554,7 +573,9 @@ def _describe_finished_items(
 def _describe_possible_duplicates(
     new: Sequence[PlanItem], board: Mapping[str, BoardTask], planned: Collection[str]
 ) -> Iterator[str]:
-    """Yield remarks about new items that may be rewordings of tasks which no plan may change."""
+    """Yield remarks about ``new`` plan items that look like rewordings of unfinished tasks which do not belong to
+    the synced plans.
+    """
     others = {name: task for name, task in board.items() if name not in planned and not task.is_finished}
     for item, name in match_reworded_items(new, others).items():
         yield f"{item} looks like {name}, which is still on the board; `swoosh task drop {name}` if it replaces that"

@@ -22,29 +22,37 @@ from swoosh.state import BoardTask
 from swoosh.task_ids import derive_task_id
 
 SYNCED_FIELDS = ("title", "text", "priority", "labels", "files", "acceptance")
-"""Both a plan and a person can change these fields of a task.
+"""These fields of a task can be changed both by its plan file and by a person.
 
-Each field has its own hash, so that neither undoes the other's change.
+Each field has its own hash, so that a plan's change to one field does not undo a person's change to another.
 """
 _HASH_DIGITS = 8
 _COMMAND_HASH_DIGITS = 5
-"""The hash of the acceptance command is shorter, because the digest has no room for more digits."""
+"""The hash of a plan item's acceptance command has this many digits.
+
+It is shorter than the other fields' hashes, because the digest in a task's origin has no room for more digits.
+"""
 _ALIKE, _CORRECTED = 0.8, 0.9
 """How similar two titles are if one is a rewording of the other, and if only its spelling was corrected."""
 _TITLE_COMPARISONS_MAX = 2_500
-"""Comparing titles takes time. With more pairs than this, the plan counts as replaced and not as reworded."""
+"""At most this many pairs of titles are compared to find reworded plan items, because the comparison is slow.
+
+With more pairs, the plan counts as replaced rather than reworded.
+"""
 _ID_STEM_CHARS_MAX = 56
 
 
 class OriginRecord(NamedTuple):
-    """Holds the parsed content of ``PlanOrigin.digest``.
+    """Holds what a task records about its plan item, parsed from ``PlanOrigin.digest``.
 
     Attributes:
-        checkout: It identifies the checkout whose copy of the file the task follows.
-        dependencies: This many leading entries of ``after`` come from the file. Blocked agents append others.
-        item: It is the id of the item, if that differs from the task's id.
-        hashes: They cover the ``SYNCED_FIELDS`` as the file had them at the task's last sync. The hash of a missing
-        acceptance command is empty and is left out of the digest, so that 0.7.0 can read it.
+        checkout: It identifies the checkout whose copy of the plan file the task follows.
+        dependencies: It counts the leading entries of the task's ``after`` that come from the plan file.
+        item: It is the id of the plan item, if that differs from the task's id.
+        hashes: They cover the ``SYNCED_FIELDS`` as the plan file had them at the task's last sync.
+
+    Blocked agents append further dependencies to ``after``. The hash of a missing acceptance command is empty and is
+    left out of the digest, so that SWOOSH 0.7.0 can read the digest.
     """
 
     checkout: str
@@ -58,9 +66,9 @@ class OriginRecord(NamedTuple):
 
 
 def parse_origin_record(task: BoardTask) -> OriginRecord | None:
-    """Parse what a task records about its item.
+    """Parse what ``task`` records about the plan item that it comes from.
 
-    Return None if it comes from no plan file, or if another program wrote its origin.
+    Return None if the task comes from no plan file, or if another program wrote the task's origin.
     """
     parts = task.origin.digest.split(":") if task.origin else []
     if len(parts) == 2 + len(SYNCED_FIELDS):
@@ -82,9 +90,9 @@ def hash_item_fields(item: PlanItem) -> tuple[str, ...]:
 
 
 def upgrade_stored_hashes(stored: tuple[str, ...]) -> tuple[str, ...]:
-    """Convert the stored hashes of an item's fields and dependencies to the current format.
+    """Convert the stored hashes of a plan item's fields and dependencies to the current format.
 
-    Those from 0.7.0 lack the hash of the acceptance command.
+    Hashes stored by SWOOSH 0.7.0 lack the hash of the acceptance command.
     """
     return stored if len(stored) > len(SYNCED_FIELDS) else (*stored[:-1], "", *stored[-1:])
 
@@ -99,9 +107,10 @@ def map_tasks_to_item_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask])
 
 
 def find_recorded_task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dict[str, str]:
-    """Map each item id to the id of the task that records this item, if there is one.
+    """Map the id of each plan item to the id of the task whose origin records that item, if such a task exists.
 
-    Some tools renumber their lists. So if an item has taken over the id or the title of another, its title decides.
+    Some tools renumber their lists. So if an item now has the former id or title of another item, its task is found by
+    title.
     """
     items, own = _index_items_by_id(plans), map_tasks_to_item_ids(plans, board)
     titles = {name: record.hashes[0] for name in own if (record := parse_origin_record(board[name]))}
@@ -123,7 +132,7 @@ def find_recorded_task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask]
 
 
 def _index_items_by_id(plans: Sequence[Plan]) -> dict[str, PlanItem]:
-    """Index the plans' items by id. If two items share an id, keep the open one."""
+    """Index the items of ``plans`` by id. If two items share an id, keep the item that is open."""
     items = [item for plan in plans for item in plan.items]
     return {item.id: item for item in items} | {item.id: item for item in items if item.is_open}
 
@@ -131,12 +140,13 @@ def _index_items_by_id(plans: Sequence[Plan]) -> dict[str, PlanItem]:
 def assign_task_ids(
     plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapping[str, object]
 ) -> dict[str, str]:
-    """Map each item id to the id of its task, which need not exist yet.
+    """Map the id of each plan item to the id of its task on the board, which need not exist yet.
 
     ``before`` holds the items that were open at the last sync.
 
-    An item gets the task that records it, or else an unrecorded task with its id, or else the task of a similar item
-    that is gone. If a different task already has its id, the new task gets a number appended.
+    An item gets the task whose origin records the item, or else a task that merely has the item's id, or else the task
+    of a similar item that has left the plan. If an unrelated task already has the item's id, a number is appended to
+    the id of the new task.
     """
     items, found, own = (
         _index_items_by_id(plans),
@@ -165,8 +175,9 @@ def assign_task_ids(
 
 
 def _find_tasks_of_moved_plans(items: Mapping[str, PlanItem], board: Mapping[str, BoardTask]) -> Iterator[str]:
-    """Yield the tasks of each plan file that seems to have moved, because most of its tasks match an item's id and
-    title.
+    """Yield the tasks of each plan file that seems to have been renamed or moved.
+
+    A file seems to have moved if most of its tasks match one of ``items`` in id and title.
     """
     of_plan: dict[str, list[str]] = {}
     for name, task in board.items():
@@ -178,7 +189,9 @@ def _find_tasks_of_moved_plans(items: Mapping[str, PlanItem], board: Mapping[str
 
 
 def _is_task_of_item(item: PlanItem, task: BoardTask, *, is_own: bool) -> bool:
-    """Return whether a task with the item's id belongs to the item, although it does not record it."""
+    """Return whether ``task``, which has the same id as the plan ``item``, belongs to that item although the task's
+    origin does not record the item.
+    """
     if task.goal:
         return False
     is_from_elsewhere = (task.origin and not is_own) or task.source or task.added_by or task.part_of
@@ -186,7 +199,9 @@ def _is_task_of_item(item: PlanItem, task: BoardTask, *, is_own: bool) -> bool:
 
 
 def has_title(task: BoardTask, title: str) -> bool:
-    """Return whether this is the task's title. For a removed task, only the hash of its item's title can be
+    """Return whether ``task`` has the given ``title``.
+
+    A task that was removed after the retention period keeps only a hash of its plan item's title, so that hash is
     compared.
     """
     if not task.removed:
@@ -201,7 +216,10 @@ def _make_unused_id(name: str, used: set[str]) -> str:
 
 
 def match_reworded_items(items: Sequence[PlanItem], tasks: Mapping[str, BoardTask]) -> dict[str, str]:
-    """Map each item that resembles exactly one of these tasks to that task, unless another item also resembles it."""
+    """Map the ids of plan ``items`` to the ids of the ``tasks`` with the same or a similar title.
+
+    Keep only one-to-one matches.
+    """
     with_title: dict[str, list[str]] = {}
     for name, task in tasks.items():
         if not task.is_finished:  # giving an item another id is the way to have it done again
@@ -243,8 +261,9 @@ def _keep_unambiguous_pairs(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
 
 
 def replace_item_ids(plans: Sequence[Plan], ids: Mapping[str, str], known: Container[str | None] = ()) -> list[Plan]:
-    """Return the plans with their item ids replaced according to ``ids``, and without the former ids that are
-    ``known``.
+    """Return ``plans`` with their item ids replaced according to ``ids``.
+
+    Clear an item's ``former_id`` if it is in ``known``.
     """
     other = {old: new for old, new in ids.items() if old != new}
 

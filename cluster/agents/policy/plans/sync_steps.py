@@ -26,7 +26,10 @@ TaskInputs = dict[str, Any]
 
 _STEP_JSON_VALUES_MAX = limits.MEMBERS_MAX - 50
 _STEP_BYTES_MAX = limits.BODY_BYTES_MAX * 3 // 4
-"""The tasks of one step may take this many bytes. The rest of a request is left for its envelope."""
+"""The tasks in one request of a plan sync may take at most this many bytes.
+
+The rest of the request is left for its envelope.
+"""
 
 
 class SyncStepKind(Enum):
@@ -44,9 +47,9 @@ class PlanSyncStep(NamedTuple):
 def build_sync_steps(
     additions: Sequence[TaskInputs], revisions: Sequence[TaskInputs] = (), graph: DependencyGraph | None = None
 ) -> list[PlanSyncStep]:
-    """Build the steps that make these changes.
+    """Split the ``additions`` and ``revisions`` of tasks into an ordered list of requests to the board.
 
-    Revisions need the ``graph`` of the whole board as it will be afterwards.
+    If there are revisions, ``graph`` must hold the dependencies of all tasks as they will be after the sync.
     """
     graph = graph or {task["id"]: task.get("after", ()) for task in additions}
     changes = {task["id"]: (SyncStepKind.ADD, task) for task in additions}
@@ -87,7 +90,9 @@ def _split_into_requests(tasks: Iterable[TaskInputs]) -> Iterator[list[TaskInput
 
 
 def sort_dependencies_first(graph: DependencyGraph) -> list[str]:
-    """Return the tasks in their given order, except that each comes after its dependencies, as far as cycles allow."""
+    """Return the tasks of ``graph`` in their given order, except that each task comes after its dependencies, as
+    far as cycles allow.
+    """
     seen, order = set[str](), list[str]()
     for first in graph:
         path = [] if first in seen else [(first, iter(graph[first]))]
@@ -103,11 +108,10 @@ def sort_dependencies_first(graph: DependencyGraph) -> list[str]:
 
 
 def find_cycle_closing_edges(graph: DependencyGraph, optional: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
-    """Return the ``optional`` pairs of a task and its dependency that must be left out to avoid cycles.
+    """Return the ``optional`` dependencies that must be left out of ``graph`` to avoid cycles.
 
-    Keep earlier pairs if possible.
-
-    The graph must have no cycle once all optional pairs are removed.
+    Each is a pair of a task and its dependency, and earlier pairs are kept if possible. The graph must have no cycle
+    once all optional pairs are removed.
     """
     position = {name: number for number, name in enumerate(sort_dependencies_first(graph))}
     backwards = [(position[name], position[each]) for name in graph for each in graph[name]]
@@ -138,11 +142,10 @@ def _is_reachable(graph: Mapping[str, set[str]], start: str, end: str) -> bool:
 
 
 def assign_order_values(names: Sequence[str], orders: Mapping[str, int], end: int) -> dict[str, int]:
-    """Return a new ``order`` for each task that has none or needs another, so that the tasks are in the sequence of
-    ``names``.
+    """Return new ``order`` values that put the tasks into the sequence of ``names``.
 
-    As many tasks as possible keep their value. Tasks after the last of those are placed after ``end``, the end of the
-    board.
+    ``orders`` holds the current values. As many tasks as possible keep their value, and are left out of the result.
+    Tasks that follow the last unmoved task get values above ``end``, the end of the board.
     """
     staying = _find_longest_increasing_subsequence([name for name in names if name in orders], orders)
     found, waiting, low = dict[str, int](), list[str](), 0

@@ -1,7 +1,8 @@
-"""Joins tests that are written first and the code that makes them pass into one task.
+"""Joins the plan items that write tests first and the items that make those tests pass into one task.
 
-Such tests fail the check by themselves, so they could never be merged, and the code would wait for them forever. The
-readers in ``plans/`` find the groups. The task has the id of its group's last item, whether or not that is ticked off.
+On their own, such tests fail the check, so they could never be merged, and the code would wait for them forever. The
+readers in ``plans/`` find these groups of items. The joined task has the id of its group's last item, whether or not
+that item is ticked off.
 """
 
 from __future__ import annotations
@@ -31,8 +32,9 @@ _PHASE_NAME_DECORATION_PATTERN = re.compile(r"\A\W*Phase\s+[\w.]+\W*|\s\(.*", re
 
 
 def join_test_first_groups(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> list[Plan]:
-    """Return the plans with each group joined into one open item, except for groups whose tests were merged as
-    separate tasks.
+    """Return ``plans`` with each group of test-first items and their implementations joined into one open item.
+
+    Leave a group unchanged if its tests were already merged as separate tasks.
     """
     joined, changed = dict[str, str](), dict[PlanItem, PlanItem]()
     for plan in plans:
@@ -68,9 +70,10 @@ def _build_joined_item(group: ItemGroup, parts: Sequence[PlanItem], items: Mappi
 
 
 def _format_joined_title(code: Sequence[PlanItem]) -> str:
-    """Format the title of a joined task.
+    """Format the title of the task that joins the plan items in ``code`` with their tests.
 
-    It includes the number of items, so the user is told if one is added after the task has been merged.
+    The title includes the number of items, so that it changes, and the user is told, if an item is added after the task
+    has been merged.
     """
     first = to_short_line(code[0].title)
     if len(code) == 1:
@@ -79,9 +82,9 @@ def _format_joined_title(code: Sequence[PlanItem]) -> str:
 
 
 def _format_joined_text(parts: Sequence[PlanItem]) -> str:
-    """Format the text of a joined task from the texts of its items.
+    """Format the text of the task that joins the plan items ``parts``, from the texts of those items.
 
-    If that is too long for a task, list each item's location in the file instead.
+    If the result is too long for a task, list each item's location in the plan file instead.
     """
     introduction, sections, included_phase_texts = _JOINED_TASK_INTRODUCTION.format(file=parts[0].file), [], set[str]()
     for part in parts:

@@ -16,17 +16,18 @@ from swoosh import limits
 from swoosh.state import PRIORITY_LOWEST
 
 _TASK_BYTES_MAX = limits.BODY_BYTES_MAX * 3 // 4
-"""A task is sent in one request, which also needs room for its envelope."""
+"""A single task may take at most this many bytes, because it is sent in one request, which also needs room for its
+envelope.
+"""
 _SHOWN_CYCLE_ITEMS_MAX = 8
 
 
 def validate_plans(plans: Sequence[Plan], known: Collection[str] = (), unfinished: int = 0) -> list[PlanItem]:
-    """Validate the plans and return their items.
+    """Validate ``plans`` for a board, and return their items.
 
-    The board has tasks with the ``known`` ids, of which ``unfinished`` are unfinished.
-
-    The result has each id once, in the order of the plans. An item that the board knows by its former id gets that id.
-    ``after`` names only open items and tasks on the board.
+    ``known`` holds the ids of the board's tasks, and ``unfinished`` counts its unfinished tasks. The result has each id
+    once, in the order of the plans. An item that the board knows by its former id gets that id. Each item's ``after``
+    names only open items and tasks on the board.
 
     Raises:
         PlanError: Two open items share an id, a dependency is unknown, dependencies form a cycle, or a limit is
@@ -49,7 +50,10 @@ def validate_plans(plans: Sequence[Plan], known: Collection[str] = (), unfinishe
 
 
 def _apply_former_ids(items: list[PlanItem], known: Collection[str]) -> list[PlanItem]:
-    """Give each item the id that the board already has for it. Dependencies may use either id."""
+    """Rename each plan item to its ``former_id`` if the board knows the item only by that id.
+
+    ``known`` holds the ids of the board's tasks. Dependencies may name an item by its current or its former id.
+    """
     taken, renamed, current = {item.id for item in items}, dict[str, str](), dict[str, str]()
     for item in items:
         if item.former_id is None or item.former_id in taken:
@@ -69,9 +73,9 @@ def _apply_former_ids(items: list[PlanItem], known: Collection[str]) -> list[Pla
 
 
 def _index_items_by_id(items: Sequence[PlanItem]) -> dict[str, PlanItem]:
-    """Index the items by id, and raise ``PlanError`` if two open items share one.
+    """Index plan ``items`` by id, and raise ``PlanError`` if two open items have the same id.
 
-    An open item replaces a finished one with the same id, since lists often repeat finished work.
+    An open item replaces a finished item with the same id, since lists often repeat finished work.
     """
     found: dict[str, PlanItem] = {}
     for item in items:

@@ -1,7 +1,7 @@
-"""Describes a step for `swoosh log`: who took it, which tasks it concerned, and what its result was.
+"""Describes a logged step for `swoosh log`: who took the step, which tasks it concerned, and what its result was.
 
 Under statechart 5, a WAL record has the ids, commits and verdicts of its step in ``logged_inputs``. Older records have
-only the sentences of their guards, most of which name the task.
+only the messages of their guards, most of which name the task.
 """
 
 from __future__ import annotations
@@ -60,19 +60,20 @@ _MERGER_TRANSITIONS = (
     *("TASK_DELIVERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
     *("BASE_FOLLOWED", "WORK_LOCATED", "TARGET_REBUILT", "TASK_MERGE_MISSED"),
 )
-"""The merger of `swoosh up` signs these transitions with the user's key, so the key's name alone would be
-misleading.
+"""These transitions are attributed to the merger in `swoosh log`.
+
+The merger of `swoosh up` signs them with the user's key, so showing only the key's name would be misleading.
 """
 _VERB_BY_VERDICT = {"approve": "approved", "reject": "rejected"}
 
 
 def get_acting_principal(record: WalRecordJson) -> str:
-    """Return the principal in whose name a step was taken."""
+    """Return the principal on whose behalf the step in ``record`` was taken, or else the step's signer."""
     return str(record.get("on_behalf_of") or record["signer"])
 
 
 def list_record_tasks(record: WalRecordJson) -> list[str]:
-    """List the tasks that a step concerned, as far as its record names them."""
+    """List the ids of the tasks that the logged step concerned, as far as its WAL ``record`` names them."""
     if (logged := record.get("logged_inputs")) is not None:
         one = [logged[name] for name in ("task", "fails_with") if name in logged]
         return [*one, *logged.get("tasks", ()), *logged.get("submissions", ())]
@@ -83,7 +84,7 @@ def list_record_tasks(record: WalRecordJson) -> list[str]:
 
 
 def lacks_task_id(record: WalRecordJson) -> bool:
-    """Return whether a step concerned tasks, but its record does not say which."""
+    """Return whether the logged step concerned tasks, but its WAL ``record`` does not name any of them."""
     return record["transition_name"] in _VERB_BY_TRANSITION and not list_record_tasks(record)
 
 
@@ -95,10 +96,10 @@ def describe_log_record(record: WalRecordJson, names: Mapping[str, str]) -> str:
         agent = "merger"
     if agent and agent != who:
         who = f"{agent} ({who})" if who else agent
-    return to_one_line(f"{who} {_describe_action(record)}")
+    return to_one_line(f"{who} {_describe_logged_action(record)}")
 
 
-def _describe_action(record: WalRecordJson) -> str:
+def _describe_logged_action(record: WalRecordJson) -> str:
     step, logged, tasks = record["transition_name"], record.get("logged_inputs", {}), list_record_tasks(record)
     match step:
         case "CHECK_STARTED":
@@ -167,7 +168,9 @@ def _describe_action(record: WalRecordJson) -> str:
 
 
 def _format_result_suffix(logged: Mapping[str, Any]) -> str:
-    """Format the further details in the record of a step about one task, such as its commit or outcome."""
+    """Format the end of a `swoosh log` line about one task, such as the commit or the outcome in the step's
+    ``logged`` inputs.
+    """
     if commit := logged.get("merged") or logged.get("commit"):
         return f" as {commit[:SHORT_COMMIT_DIGITS]}"
     if other := logged.get("fails_with"):

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from cluster.agents.policy.plans.goals import describe_goal_status
 from cluster.agents.policy.status.task_status import (
     AgentWorking,
-    Approved,
+    ApprovedByCouncil,
     AwaitingForgeMerge,
     BeingChecked,
     CompletedWithoutMerge,
@@ -23,7 +23,7 @@ from cluster.agents.policy.status.task_status import (
     RunningAgentAsks,
     StuckUntilRetry,
     derive_task_status,
-    find_last_return,
+    find_last_return_reason,
 )
 from cluster.agents.policy.status.task_wording import (
     LISTED_NEW_TASKS_MAX,
@@ -41,7 +41,7 @@ from swoosh.state import TaskState
 def describe_board_changes(before: BoardSnapshot, after: BoardSnapshot, agents: Collection[str] = ()) -> Iterator[str]:
     """Yield one sentence for each task that is new, has changed its state, asks a question, or has a problem in review.
 
-    Leave out the events that the ``agents`` report themselves: taking, submitting or giving back a task.
+    Leave out the events that the named ``agents`` print themselves: claiming, submitting or giving back a task.
     """
     changed = {name: task for name, task in find_changed_tasks(before.tasks, after.tasks).items() if not task.removed}
     new = sum(name not in before.tasks for name in changed)
@@ -61,8 +61,8 @@ def _is_change_worth_reporting(name: str, before: BoardSnapshot, after: BoardSna
     if task.state == TaskState.OPEN:
         return has_moved and not (old.state == TaskState.CLAIMED and old.agent in agents)
     match derive_task_status(name, before), derive_task_status(name, after):
-        case was, Approved():
-            return not isinstance(was, Approved)
+        case was, ApprovedByCouncil():
+            return not isinstance(was, ApprovedByCouncil)
         case _, AgentWorking() | InReview(holds=()) if task.agent in agents:
             return False
         case _ if has_moved:
@@ -100,7 +100,7 @@ def describe_task_progress(name: str, board: BoardSnapshot) -> str:
             return f"{agent} has done {name}; {why} (`swoosh task show {name}`)"
         case InReview():
             return f"{agent} has done {name}; somebody else must look at it"
-        case Approved():
+        case ApprovedByCouncil():
             return f"{name} is {why}"
         case GoalPlanned():
             return describe_goal_status(name, task)
@@ -113,6 +113,6 @@ def describe_task_progress(name: str, board: BoardSnapshot) -> str:
         case DroppedStatus(reason):
             return f"{name} is dropped: {to_short_line(reason)}"
         case _ if task.state == TaskState.OPEN:
-            return f"{name} is open again: {describe_last_return(find_last_return(task))}"
+            return f"{name} is open again: {describe_last_return(find_last_return_reason(task))}"
         case _:
             return f"{name} {why}"

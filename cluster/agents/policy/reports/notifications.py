@@ -1,7 +1,7 @@
-"""Builds notifications. It finds the events of a board, and combines any number of them into one message.
+"""Builds notifications by finding the events of a board and combining any number of them into one message.
 
 Titles and questions come from agents and outsiders, and chat services interpret mentions and markup in any text. So the
-characters that could start one are replaced by similar-looking ones.
+characters that could start a mention or markup are replaced with similar-looking characters.
 """
 
 from __future__ import annotations
@@ -25,11 +25,17 @@ ONE_EVENT_CHARS, LISTED_EVENT_CHARS = 600, 180
 """With these, a message stays below the 2,000 characters that chat services allow."""
 _LOOK_ALIKE_TRANSLATION = str.maketrans("@<>[]`*~|", "＠‹›［］ˋ∗∼¦")
 _EMPHASIS_UNDERSCORE_PATTERN = re.compile(r"(?<![^\W_])_|_(?![^\W_])")
-"""This matches an underscore at the edge of a word. One inside a word, as in a file name, is not markup."""
+"""Matches an underscore at the edge of a word, which a chat service would take for emphasis.
+
+An underscore inside a word, as in a file name, is not markup.
+"""
 
 
 class NotificationTone(StrEnum):
-    """Says how a service marks a message. The values are apprise's notification types."""
+    """Says whether a notification service shows a message as a success, a warning or a failure.
+
+    The values are the notification types of the apprise library.
+    """
 
     SUCCESS = "success"
     WARNING = "warning"
@@ -58,7 +64,10 @@ class NotificationMessage(NamedTuple):
 
 
 def collect_notification_events(source: BoardViewSource) -> Sliced[list[NotificationEvent]]:
-    """Collect an event for everything that needs a person, most urgent first, and one if all work is done."""
+    """Collect a notification event for everything that needs a person, most urgent first.
+
+    Add a final event if all work is done.
+    """
     events: list[NotificationEvent] = []
     done = build_all_done_notice(source)
     for need in filter(None, chain((yield from collect_needs_in_slices(source)), [done])):
@@ -80,9 +89,9 @@ def add_run_ended_event(events: Sequence[NotificationEvent], now_ms: int) -> Seq
 
 
 def add_run_failed_event(events: Sequence[NotificationEvent], error: str, day: str) -> Sequence[NotificationEvent]:
-    """Prepend the event that the run has failed.
+    """Prepend to ``events`` the notification event that `swoosh up` has failed with ``error``.
 
-    The same error is reported once a day, since a service manager may restart the run.
+    The same error is reported only once per ``day``, since a service manager may keep restarting `swoosh up`.
     """
     key = f"failed:{day}:{compute_hex_digest('error', error.encode(errors='replace'))[:12]}"
     return [
@@ -96,7 +105,10 @@ def add_run_failed_event(events: Sequence[NotificationEvent], error: str, day: s
 def build_notification_message(
     project: str, events: Sequence[NotificationEvent], page: str | None, scrub: Callable[[str], str]
 ) -> NotificationMessage:
-    """Build one message for these events. ``page`` is the address of the page, and ``scrub`` removes secrets."""
+    """Combine ``events`` into one notification message.
+
+    ``page`` is the URL of SWOOSH's web page, to which the message links, and ``scrub`` removes secrets from a text.
+    """
     first, more = events[0], len(events) - 1
 
     def safe(text: str, chars: int) -> str:

@@ -24,7 +24,7 @@ from cluster.agents.policy.reports.result_text import (
 from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
 from cluster.agents.policy.status.result import OutstandingWork, UntakenWorkSummary, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
-    Approved,
+    ApprovedByCouncil,
     AwaitingForgeMerge,
     EndedWithQuestion,
     InReview,
@@ -47,7 +47,7 @@ from cluster.agents.policy.status.task_wording import (
 from cluster.agents.policy.status.usage import UsageSummary, summarize_usage
 from cluster.agents.policy.tasks.revert import is_reverted
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, format_name_list, to_one_line
-from cluster.agents.policy.views.council import list_waits, summarize_council
+from cluster.agents.policy.views.council import list_council_waits, summarize_council
 from cluster.agents.policy.views.needs import NOTICE_HEADINGS, BoardNeeds, Need
 from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
 from swoosh.board_council import BoardCouncil
@@ -80,12 +80,12 @@ class RunState(StrEnum):
 
     RUNNING = "running"
     STOPPED = "stopped"
-    """The user stopped it with Ctrl-C, SIGTERM or `swoosh stop`."""
+    """The user stopped `swoosh up` with Ctrl-C, SIGTERM or `swoosh stop`."""
     DONE = "done"
-    """It ran with ``--until-done``, and the agents can do no more."""
+    """`swoosh up` ran with ``--until-done``, and has ended because the agents can do no more."""
     FAILED = "failed"
     KILLED = "killed"
-    """Its process is gone, and has not recorded an end."""
+    """The process of `swoosh up` is gone without having recorded the end of its run."""
 
 
 class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
@@ -136,9 +136,9 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
         return shlex.join(("swoosh", "up", *self.options, *plans, *(("--tag", self.tag) if self.tag else ())))
 
     def build_view_source(self, now_ms: int) -> BoardViewSource:
-        """Build the data from which the views are made.
+        """Build the data from which the views of this run's board are made.
 
-        After the run has ended, the workers that were present still count.
+        If the run has ended, the workers that were present during the run are still treated as present.
         """
         has_ended, workers = self.state is not RunState.RUNNING, []
         if has_ended:
@@ -156,9 +156,10 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NeedEntry(msgspec.Struct, frozen=True):
-    """Holds one "Needs you" entry for the terminal: the subject that waits, the reason, and the commands that help.
+    """Holds one "Needs you" entry for the terminal: the task or other subject that waits for the user, the reason, and
+    the commands that help.
 
-    ``kind`` is its reason code.
+    ``kind`` is the code of the reason.
     """
 
     kind: str
@@ -184,7 +185,9 @@ class MergedTask(msgspec.Struct, frozen=True):
 
 
 class CouncilReport(msgspec.Struct, frozen=True):
-    """Describes the cycle of a council on the board, its waits, and the ``approved`` tasks that await REVERB."""
+    """Describes a council's current cycle for the run's report: its phase, what it waits for, and the ``approved``
+    tasks that await the phase REVERB.
+    """
 
     cycle: int
     phase: str
@@ -296,30 +299,37 @@ def build_run_report(
         target_outdated=bool(outstanding and outstanding.is_outdated),
         start_first=None if cluster_answers or not source.has_ended else record.restart_command,
         log=log,
-        council=_report_on_council(source),
+        council=_build_council_report(source),
     )
 
 
-def _report_on_council(source: BoardViewSource) -> CouncilReport | None:
-    """Describe the council, if there is one. After the end of a run, its cycle only waits for the next run."""
+def _build_council_report(source: BoardViewSource) -> CouncilReport | None:
+    """Build the report's section about the board's council, or return None if the board has no council.
+
+    If the run has ended, the section lists no waits, because the council then waits only for the next run.
+    """
     council = source.board.council
     if council is None:
         return None
-    waits = () if source.has_ended else tuple(to_one_line(each.what) for each in list_waits(source))
-    return CouncilReport(council.cycle, council.phase, summarize_council(council), waits, list_approved(source.board))
+    waits = () if source.has_ended else tuple(to_one_line(each.what) for each in list_council_waits(source))
+    return CouncilReport(
+        council.cycle, council.phase, summarize_council(council), waits, list_council_approved_tasks(source.board)
+    )
 
 
-def list_approved(board: BoardSnapshot) -> tuple[str, ...]:
-    """Return the submitted tasks that have their approvals, and that a council accepts in REVERB."""
+def list_council_approved_tasks(board: BoardSnapshot) -> tuple[str, ...]:
+    """List the submitted tasks that have enough approvals, and that the board's council will accept in its phase
+    REVERB.
+    """
     submitted = board.list_in_states(TaskState.DONE) if board.council else ()
-    return tuple(name for name in submitted if isinstance(derive_task_status(name, board), Approved))
+    return tuple(name for name in submitted if isinstance(derive_task_status(name, board), ApprovedByCouncil))
 
 
 def _collect_notice_warnings(source: BoardViewSource, started_ms: int) -> Iterator[str]:
-    """Yield the notices that need no person as warnings, without the one-time events of earlier runs.
+    """Yield the text of each notice that needs no person, as a warning for the run's report.
 
-    A plan that was out of sync at the end is both a warning and a need, since programs written for 0.7.0 look for it
-    here.
+    Skip one-time events from before ``started_ms``. A plan file that was out of sync at the end of the run does need a
+    person, but is included too, since programs written for SWOOSH 0.7.0 look for it among the warnings.
     """
     for notice in source.all_notices:
         is_past = notice.kind in ONE_TIME_PROBLEMS and (notice.since_ms or 0) < started_ms
@@ -351,8 +361,8 @@ def list_unchanged_tasks(board: BoardSnapshot) -> tuple[str, ...]:
 def format_state_counts(counts: Mapping[str, int], planned: int, unchanged: int, approved: int = 0) -> str:
     """Format the numbers of tasks in each state.
 
-    ``planned`` goals and ``unchanged`` tasks are accepted but await no merge, so they are shown separately. So are
-    the ``approved`` submissions, which await no review.
+    ``planned`` goals and ``unchanged`` tasks are accepted but await no merge, so they are counted separately.
+    Submissions that a council has ``approved`` are counted separately too, since they await no review.
     """
     work = {_LABEL_BY_TASK_STATE[TaskState(state)]: count for state, count in counts.items()}
     work[_LABEL_BY_TASK_STATE[TaskState.ACCEPTED]] = counts.get(TaskState.ACCEPTED, 0) - planned - unchanged
@@ -364,7 +374,7 @@ def format_state_counts(counts: Mapping[str, int], planned: int, unchanged: int,
 
 
 def build_need_entries(needs: Iterable[Need], source: BoardViewSource) -> Iterator[NeedEntry]:
-    """Convert needs to entries for a terminal.
+    """Convert the ``needs`` of a board to "Needs you" entries for a terminal.
 
     A terminal has no links, so a need that covers several tasks gets one entry per task.
     """
@@ -445,7 +455,9 @@ def format_run_report(report: RunReport, columns: int | None = None) -> Iterator
 
 
 def _format_result_summary(report: RunReport) -> Iterator[str]:
-    """Yield lines with the size, tests and cost of the result, and the commands to run next."""
+    """Yield the report's lines about the merged work: its size, its tests and its cost, and the commands to review
+    and take it.
+    """
     result, is_reported = report.result, report.usage.tokens is not None or report.usage.cost_micros is not None
     if result.tasks:
         yield from format_size_and_tests(result)
@@ -475,9 +487,9 @@ def _format_result_summary(report: RunReport) -> Iterator[str]:
 
 
 def _format_finished_tasks(report: RunReport) -> Iterator[str]:
-    """Yield lines that list the merged, reverted and unchanged tasks.
+    """Yield the report's lines that list the merged, reverted and unchanged tasks.
 
-    Leave out a long list of merges if it would push findings off the screen.
+    Leave out a long list of merged tasks if it would push the "Read first" findings off the screen.
     """
     earlier, to_read = len(report.merged) - LISTED_TASKS_MAX, {each.task for each in report.result.read_first}
     if report.merged and (len(report.merged) <= LISTED_MERGES_WITH_FINDINGS_MAX or not to_read):

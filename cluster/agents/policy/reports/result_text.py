@@ -1,4 +1,7 @@
-"""Formats the work that the user has not taken yet for a terminal. The text is short, so that it fits on one screen."""
+"""Formats a summary of the merged work that the user has not taken into their branch yet.
+
+The text is short, so that it fits on one screen of a terminal.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +18,9 @@ _SUBJECT_CHARS_MIN = 8
 
 
 def format_read_first_section(result: UntakenWorkSummary, columns: int | None) -> Iterator[str]:
-    """Yield the "Read first" section with one line per task.
+    """Yield the report's "Read first" section, with one line for each task that has findings.
 
-    Shorten the names in a finding to fit a terminal with this many ``columns``.
+    Shorten each finding to fit a terminal that is ``columns`` characters wide.
     """
     serious = sum(each.findings[0].serious for each in result.read_first)
     shown = result.read_first[: max(LISTED, min(serious, SERIOUS_LISTED))]
@@ -44,7 +47,7 @@ def _format_read_first_line(entry: TaskWithFindings, width: int, columns: int | 
 
 
 def format_size_and_tests(result: UntakenWorkSummary) -> Iterator[str]:
-    """Yield lines with the size of the whole change and its test results."""
+    """Yield lines with the total size and the test results of the merged work that the user has not taken yet."""
     tasks, tests = format_count_with_noun(len(result.tasks), "task"), result.tests
     if size := result.size:
         lines = f"+{size.added:,} -{size.removed:,} lines"

@@ -22,18 +22,17 @@ if TYPE_CHECKING:
     from swoosh.client.tasks import BoardSnapshot
 
 UNSUMMARIZED_TASKS_MAX = 50
-"""A board with more unfinished tasks than this is summarised."""
+"""If a board has more unfinished tasks than this, `swoosh tasks` lists only the most urgent of them."""
 ROWS_FOR_USER, ROWS_EACH = 30, 10
 """How many tasks that need the user a summary shows, and how many others of each state."""
 TASKS_FETCHED_PER_STATE = 2 * UNSUMMARIZED_TASKS_MAX
-"""The rows are chosen from this many tasks of each state."""
+"""`swoosh tasks` fetches this many tasks of each state, and chooses the rows of its list from them."""
 
 
 def sort_tasks_by_urgency(board: BoardSnapshot, names: Iterable[str]) -> list[str]:
-    """Sort these tasks with the most urgent first and finished ones last.
+    """Sort the tasks in ``names`` with the most urgent tasks first and finished tasks last.
 
-    Open tasks stay in the given order, because an excerpt of the board lacks the tasks that decide which of them begins
-    first.
+    Open tasks stay in the given order, because ``board`` may be an excerpt that lacks the tasks needed to rank them.
     """
     for_user = _find_tasks_needing_user(board)
 
@@ -47,9 +46,9 @@ def sort_tasks_by_urgency(board: BoardSnapshot, names: Iterable[str]) -> list[st
 
 
 def select_most_urgent_tasks(board: BoardSnapshot, names: Iterable[str]) -> list[str]:
-    """Return the unfinished ones among these tasks, most urgent first.
+    """Return the unfinished tasks among ``names``, most urgent first.
 
-    On a large board, return only the first few of each kind.
+    On a large board, return only the first few tasks that need the user, and the first few other tasks of each state.
     """
     unfinished = [name for name in sort_tasks_by_urgency(board, names) if not board.tasks[name].is_finished]
     if _count_unfinished_by_state(board).total() <= UNSUMMARIZED_TASKS_MAX:
@@ -64,7 +63,10 @@ def select_most_urgent_tasks(board: BoardSnapshot, names: Iterable[str]) -> list
 
 
 def describe_hidden_tasks(board: BoardSnapshot, shown: Sequence[str]) -> str | None:
-    """Say how many tasks the board has besides the unfinished ones that are ``shown``, and how to see them."""
+    """Return a sentence that says how many of the board's tasks are not in ``shown``, and how to list them.
+
+    Return None if no task is hidden.
+    """
     rest = _count_unfinished_by_state(board) - Counter(board.tasks[name].state for name in shown)
     finished = board.totals.retained_finished_count
     if not rest and finished == 1:
@@ -76,7 +78,11 @@ def describe_hidden_tasks(board: BoardSnapshot, shown: Sequence[str]) -> str | N
 
 
 def format_task_list_footer(source: BoardViewSource, shown: Sequence[str]) -> Iterator[str]:
-    """Yield the council, today's usage and "Needs you", without those of unfinished tasks that are not ``shown``."""
+    """Yield the lines below the list of `swoosh tasks`: the council's status, today's usage and the "Needs you"
+    section.
+
+    Leave out the "Needs you" entries of unfinished tasks that are not in ``shown``.
+    """
     if source.board.council:
         yield summarize_council(source.board.council)
     if today := describe_todays_usage(source.board, source.snapshot.usage, source.now_ms):

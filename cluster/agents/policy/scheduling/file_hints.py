@@ -1,8 +1,8 @@
-"""Decides whether two tasks are expected to touch the same files.
+"""Decides from their file hints whether two tasks are expected to touch the same files.
 
-A hint is a path from the top of the repository, which may be a folder, or a pattern with ``*`` or ``?``. Only the text
-before a pattern's first wildcard and after its last one is compared. So in doubt, two hints overlap. That costs little,
-because hints only change the order of tasks.
+A file hint is a path from the top of the repository, which may be a folder, or a pattern with ``*`` or ``?``. Only the
+text before a pattern's first wildcard and after its last wildcard is compared, so two hints may seem to overlap
+although they do not. Such a mistake costs little, because hints only change the order of tasks.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ _WILDCARD_PATTERN = re.compile(r"[*?]")
 
 
 class _FileHint(NamedTuple):
-    """Represents a file hint by a prefix and a suffix.
+    """Represents a file hint (a path or pattern that a task is expected to touch) by a prefix and a suffix.
 
-    A matching path ends with ``end``, and begins with ``start`` once a slash is added to it.
+    A path matches if it ends with ``end``, and if the path followed by a slash begins with ``start``.
     """
 
     start: str
@@ -45,8 +45,8 @@ class _FileHint(NamedTuple):
 
 
 class ExpectedFiles:
-    """Holds the files that some tasks are expected to touch: those in their hints, and those in which they had
-    conflicts.
+    """Holds the files that a set of tasks is expected to touch: the files in the tasks' hints, and the files in
+    which the tasks had merge conflicts.
     """
 
     def __init__(self, tasks: Iterable[BoardTask]) -> None:
@@ -59,7 +59,7 @@ class ExpectedFiles:
         self._answers: dict[str, bool] = {}
 
     def overlaps_task(self, task: BoardTask) -> bool:
-        """Return whether this task is expected to touch one of these files."""
+        """Return whether ``task`` is expected to touch any of the files in this set."""
         return bool(self._hints) and any(map(self._overlaps_hint, _list_file_hints(task)))
 
     def _overlaps_hint(self, text: str) -> bool:

@@ -1,60 +1,69 @@
-"""Says which tasks the members of a council on the board claim and review.
+"""Decides which tasks each member of a council claims and reviews on the board.
 
-Reviews need no claim, and members run on different machines. So that a submission costs no more reviews than it needs
-approvals, members take turns: every one of them can tell from the board whose turn it is.
+Reviews need no claim, and members run on different machines. So that a submission gets no more reviews than it needs
+approvals, members take turns, and each member can tell from the board whose turn it is.
 """
 
 from __future__ import annotations
 
 from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
-from swoosh.board_council import Attendance, BoardCouncil, Seat, role_label
+from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance, build_role_label
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, BoardTask
 
-TURN_MS = 30 * 60_000
-"""A submission that has waited this long may be reviewed by any member, in case the chosen ones pass over it."""
+REVIEW_TURN_TIMEOUT_MS = 30 * 60_000
+"""After a submission has waited this many milliseconds, any council member may review it, in case the members whose
+turn it is do not.
+"""
 
 
-def add_members(board: BoardSnapshot, workers: PresentWorkers) -> PresentWorkers:
-    """Return the workers together with the members who are present, each with the label of its role."""
+def add_council_members_to_workers(board: BoardSnapshot, workers: PresentWorkers) -> PresentWorkers:
+    """Return ``workers`` extended by the council members who are present, each as a pool with the label of the
+    member's role.
+    """
     if board.council is None:
         return workers
     present = (
-        seat for seat in board.council.seats if seat.attendance in (Attendance.AVAILABLE, Attendance.UNAVAILABLE)
+        seat
+        for seat in board.council.seats
+        if seat.attendance in (SeatAttendance.AVAILABLE, SeatAttendance.UNAVAILABLE)
     )
-    pools = (build_own_worker_pool((*seat.labels, role_label(seat.role))) for seat in present)
+    pools = (build_own_worker_pool((*seat.labels, build_role_label(seat.role))) for seat in present)
     return PresentWorkers([*workers.pools, *pools], workers.now_ms)
 
 
 def list_tasks_without_member(board: BoardSnapshot) -> list[str]:
-    """Return the tasks that could begin, but are for a role that no agent has or claims."""
+    """List the tasks that are ready to begin, but need a council role that no agent holds or claims."""
     council = board.council
     if council is None:
         return []
-    return [name for name in board.ready if not has_agent_for(council, board.tasks[name])]
+    return [name for name in board.ready if not has_agent_for_task_role(council, board.tasks[name])]
 
 
-def has_agent_for(council: BoardCouncil, task: BoardTask) -> bool:
-    """Say whether an agent has the task's role, or claims it in an election."""
-    roles = council.roles_for(task)
+def has_agent_for_task_role(council: BoardCouncil, task: BoardTask) -> bool:
+    """Return whether an agent holds the council role that ``task`` needs, or claims that role in an election."""
+    roles = council.list_required_roles(task)
     return any(seat.principal and all(role == seat.role for role in roles) for seat in council.seats)
 
 
-def may_claim(board: BoardSnapshot, principal: str, name: str) -> bool:
-    """Say whether this member should claim the ready task now.
+def may_member_claim_task(board: BoardSnapshot, principal: str, name: str) -> bool:
+    """Return whether the council member ``principal`` should claim the ready task ``name`` now.
 
-    A goal waits until the content has been scanned and the setup has passed, since both may stop the project.
+    A goal must wait until the project's content has been scanned and its setup has passed the trial run, since either
+    may stop the project.
     """
     council, task = board.council, board.tasks[name]
-    if council is None or council.is_held or council.find_obstacle(name, task):
+    if council is None or council.is_held or council.find_claim_obstacle(name, task):
         return False
     if task.goal and not (council.phase != "IDLE" and council.is_ingested and council.has_passed_trial(board.rules)):
         return False
     return any(seat.principal == principal for seat in council.list_preferred_workers(task))
 
 
-def may_review(board: BoardSnapshot, principal: str, name: str) -> bool:
-    """Say whether it is this member's turn to review the submission."""
+def is_members_turn_to_review(board: BoardSnapshot, principal: str, name: str) -> bool:
+    """Return whether it is the turn of the council member ``principal`` to review the submission of the task
+    ``name``.
+    """
     council, task = board.council, board.tasks[name]
     if council is None or council.is_held:
         return False
@@ -62,13 +71,21 @@ def may_review(board: BoardSnapshot, principal: str, name: str) -> bool:
     return bool(missing) and any(seat.principal == principal for seat in _choose_reviewers(council, task, missing))
 
 
-def _choose_reviewers(council: BoardCouncil, task: BoardTask, missing: int) -> list[Seat]:
-    """Return the next ``missing`` members that are available and have not tried yet, or else all who may review."""
+def _choose_reviewers(council: BoardCouncil, task: BoardTask, missing: int) -> list[CouncilSeat]:
+    """Choose the council members whose turn it is to review ``task``, which lacks ``missing`` approvals.
+
+    Choose the next ``missing`` members that are available and have not attempted this review yet. If there are too few,
+    or the submission has waited too long, return all members who may review it.
+    """
     others = [seat for seat in council.members if not task.is_written_by(seat.principal)]
     first = task.number % len(others) if others else 0
     reviewers = [seat for seat in (*others[first:], *others[:first]) if seat.principal not in task.verdicts]
     tried = {
         each.owner for each in task.attempts or () if (each.role, each.number) == (AttemptRole.REVIEW, task.claims)
     }
-    fresh = [seat for seat in reviewers if seat.attendance is Attendance.AVAILABLE and seat.principal not in tried]
-    return fresh[:missing] if len(fresh) >= missing and council.now_ms < task.since_ms + TURN_MS else reviewers
+    fresh = [seat for seat in reviewers if seat.attendance is SeatAttendance.AVAILABLE and seat.principal not in tried]
+    return (
+        fresh[:missing]
+        if len(fresh) >= missing and council.now_ms < task.since_ms + REVIEW_TURN_TIMEOUT_MS
+        else reviewers
+    )

@@ -1,7 +1,7 @@
 """Detects when agents have been unavailable for so long that a person should know.
 
-A limit or an outage is not a task's fault, and usually ends by itself. So the tasks stay open, and the agents keep
-trying. But credit that has run out looks the same, and never ends.
+A usage limit or an outage is not a task's fault, and usually ends by itself. So the tasks stay open, and the agents
+keep trying. But an account whose credit has run out looks the same, and never recovers by itself.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from swoosh.state import Attempt, AttemptCause, AttemptOutcome, TaskState
 ATTEMPTS_MIN, LASTING_MS = 5, 1_800_000
 """So many attempts over so long a time show an outage. Their number alone does not, since agents fail together."""
 OUTAGE_ATTEMPTS_PER_TASK = 10
-"""This many unavailable attempts at one task indicate an outage, however short the time."""
+"""If agents were unavailable in this many attempts at one task, an outage is reported, however short the time."""
 
 
 @dataclass(frozen=True, slots=True)
 class AgentOutage:
-    """Says that agents were unavailable in this many ``attempts`` since ``since_ms``.
+    """Describes a period since ``since_ms`` in which agents were unavailable.
 
-    The ``latest`` attempt was at ``task``.
+    ``attempts`` counts the affected attempts. ``latest`` is the most recent of them, and ``task`` is its task.
     """
 
     since_ms: int
@@ -34,9 +34,10 @@ class AgentOutage:
 
 
 def detect_lasting_outage(board: BoardSnapshot) -> AgentOutage | None:
-    """Return the outage that keeps tasks waiting, or None. An outage is over once any work is submitted or finished.
+    """Return the lasting unavailability of agents that keeps tasks waiting, or None.
 
-    A missing login does not count, because that needs a person from the start.
+    An outage is over once any work is submitted or finished. A missing login is no outage, because it needs a person
+    from the start.
     """
     waiting = get_task_index(board.tasks).get_task_names(TaskGroup.WAITING)
     submitted = board.list_in_states(TaskState.DONE, TaskState.ACCEPTED) if waiting else ()

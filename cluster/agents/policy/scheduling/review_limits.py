@@ -1,6 +1,6 @@
-"""Limits the reviews that end without a verdict.
+"""Limits the number of reviews that end without a verdict.
 
-They do not count as failed attempts of the task, so they have limits of their own.
+Such reviews do not count as failed attempts of the task, so they need separate limits.
 """
 
 from __future__ import annotations
@@ -11,18 +11,20 @@ from math import inf
 from swoosh.state import AttemptOutcome, AttemptRole, BoardTask, TaskRules
 
 REVIEW_RETRY_SECONDS = 60.0
-"""A pool's reviewers wait this long before they look again at a submission on which one of them reached no verdict."""
+"""After a review has ended without a verdict, the reviewers of the same pool wait this many seconds before they
+review that submission again.
+"""
 REVIEWS_WITHOUT_VERDICT_MAX = 10
 """After this many reviews without a verdict, whatever the causes, a submission needs a person.
 
-It must be less than ``limits.ATTEMPTS_KEPT``.
+The value must be less than ``limits.ATTEMPTS_KEPT``.
 """
 
 
 def is_review_undecided(task: BoardTask, rules: TaskRules) -> bool:
-    """Return whether the task's submission needs a person because reviewers have reached no verdict.
+    """Return whether the task's submission needs a person because its reviews have ended without a verdict.
 
-    They may still reach one.
+    A later review by an agent may still reach a verdict.
     """
     reviews = (each for each in task.attempts or () if (each.role, each.number) == (AttemptRole.REVIEW, task.claims))
     ended = [each.outcome for each in reviews if each.outcome != AttemptOutcome.SUBMITTED]
@@ -38,8 +40,9 @@ class ReviewRetryState:
     """Tracks a pool's retries for one submission on which its reviewers have reached no verdict.
 
     Attributes:
-        due: They may review it again at this time of the monotonic clock.
-        in_words: The command has answered in words, so its exit code alone cannot approve this submission later.
+        due: The reviewers may review the submission again at this time of the monotonic clock.
+        in_words: The reviewer's command has answered in words, so its exit code alone cannot approve this submission
+            later.
     """
 
     failures: int = 0
@@ -47,9 +50,9 @@ class ReviewRetryState:
     in_words: bool = False
 
     def with_review_outcome(self, outcome: str, rules: TaskRules, now: float, *, in_words: bool) -> ReviewRetryState:
-        """Return the state after one more review.
+        """Return the retry state after one more review of the submission has ended with ``outcome``.
 
-        A question, or as many failures as a task has tries, ends the pool's reviews.
+        The pool stops reviewing the submission if a reviewer asks a question, or after ``rules.tries`` failed reviews.
         """
         if outcome not in (AttemptOutcome.FAILED, AttemptOutcome.QUESTION):
             return ReviewRetryState(self.failures, self.due, in_words)

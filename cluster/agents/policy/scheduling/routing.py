@@ -23,14 +23,16 @@ HANDOVER_TIMEOUT_MS = 300_000
 
 
 def find_present_pools(pools: Mapping[str, AgentPool], role: AttemptRole, now_ms: int) -> dict[str, AgentPool]:
-    """Return the pools in this role whose announcement has not expired, keyed by the principal that made it."""
+    """Return the agent pools with the given ``role`` whose announcement on the board has not expired, keyed by the
+    announcing principal.
+    """
     return {principal: pool for principal, pool in pools.items() if pool.role == role and pool.until_ms > now_ms}
 
 
 def build_own_worker_pool(labels: Iterable[str], kind: str | None = None, size: int = 1) -> AgentPool:
-    """Build the pool of the caller's own workers.
+    """Build an ``AgentPool`` that stands for the calling process's own workers.
 
-    No failed task is reserved for this pool, because that requires an announcement.
+    The pool is not announced on the board, so no task is reserved for it after a failure of other agents.
     """
     return AgentPool(kind or "", AttemptRole.WORK, until_ms=0, size=size, labels=tuple(labels), available=False)
 
@@ -53,14 +55,14 @@ class PresentWorkers:
         return cls([*find_present_pools(announced, AttemptRole.WORK, now_ms).values(), *own], now_ms)
 
     def has_pool_with_labels(self, labels: Collection[str]) -> bool:
-        """Return whether one pool has all these labels.
+        """Return whether any present worker pool has all of ``labels``.
 
-        Without labels this is always true, since such workers need not announce themselves.
+        Return True if ``labels`` is empty, since workers without labels need not announce themselves.
         """
         return not labels or any(not list_missing_labels(pool, labels) for pool in self.pools)
 
     def find_tasks_lacking_workers(self, board: BoardSnapshot) -> dict[tuple[str, ...], Sequence[str]]:
-        """Return the tasks that could begin if a worker had their labels, grouped by those labels."""
+        """Return the ready tasks whose labels no present worker pool has, grouped by those labels."""
         groups = get_task_index(board.tasks).ready_tasks_by_labels
         return {labels: names for labels, names in groups.items() if not self.has_pool_with_labels(labels)}
 
@@ -75,17 +77,19 @@ class PresentWorkers:
         tried = _find_kinds_that_tried(task)
         return sorted(able - tried) if tried else []
 
-    def may_take(self, pool: AgentPool, task: BoardTask) -> bool:
-        """Return whether a worker of this pool may take the open task now."""
+    def may_pool_take_task(self, pool: AgentPool, task: BoardTask) -> bool:
+        """Return whether a worker of ``pool`` may take the open ``task`` now, given the task's labels and earlier
+        failures.
+        """
         if task.labels and list_missing_labels(pool, task.labels):
             return False
         return not self.list_preferred_kinds(task) or pool.kind not in _find_kinds_that_tried(task)
 
 
 def _find_kinds_that_tried(task: BoardTask) -> set[str]:
-    """Return the kinds of agents that have failed with the task.
+    """Return the kinds of agents that have already failed at the open ``task``.
 
-    A submission counts too: the task is open again, so it was rejected or failed the check.
+    An agent that submitted work counts too: since the task is open again, that work was rejected or failed the check.
     """
     outcomes = (AttemptOutcome.FAILED, AttemptOutcome.SUBMITTED)
     work = (each for each in task.attempts or () if each.role == AttemptRole.WORK)

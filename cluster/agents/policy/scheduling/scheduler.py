@@ -41,13 +41,15 @@ from swoosh.client.task_index import TaskGroup, get_task_index, sort_by_rank
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.limits import DEPENDENCIES_MAX
 from swoosh.regions.board.dependencies import depends_on
-from swoosh.regions.board.fields import AFTER_MAX
+from swoosh.regions.board.fields import NEEDED_TASKS_MAX
 from swoosh.state import AgentPool, Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
 
 INCONCLUSIVE_OUTCOMES = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
-"""These outcomes say nothing about the task."""
+"""These outcomes of an attempt have external causes, so they do not show whether the task can be done."""
 _AWAITING_PERSON_OUTCOMES = (AttemptOutcome.QUESTION, *WaitCause)
-"""A task that is stuck with one of these outcomes has not failed, and continues as soon as a person allows it."""
+"""A task that is stuck with one of these attempt outcomes has not failed, and continues as soon as a person allows
+it to.
+"""
 
 
 class AvailableWork:
@@ -66,20 +68,25 @@ class AvailableWork:
 
     @cached_property
     def claimable_tasks(self) -> list[str]:
-        """This caches the result of ``list_claimable_tasks`` for this board."""
+        """These are the ids of the tasks that some worker should claim now, best first.
+
+        The list is computed once per board.
+        """
         return list_claimable_tasks(self.board, self._workers)
 
     def iter_tasks_for_pool(self, pool: AgentPool, chosen: Collection[str] = (), principal: str = "") -> Iterator[str]:
-        """The tasks that a worker of this pool should claim now, the best first. Others are about to claim ``chosen``.
+        """Yield the tasks that a worker of ``pool`` should claim now, best first.
 
-        Only as many tasks are examined as it takes to find those that the caller asks for. In a council, the
-        seat of the worker's ``principal`` decides in place of the pool.
+        ``chosen`` holds the tasks that other workers are about to claim. Tasks are examined lazily. In a council, the
+        seat of the worker's ``principal`` decides which tasks fit, instead of the pool.
         """
         tasks, workers, overlapping = self.board.tasks, self._workers or PresentWorkers([pool], 0), []
         has_council = self.board.council is not None
         for name in self.claimable_tasks:
             if not (
-                members.may_claim(self.board, principal, name) if has_council else workers.may_take(pool, tasks[name])
+                members.may_member_claim_task(self.board, principal, name)
+                if has_council
+                else workers.may_pool_take_task(pool, tasks[name])
             ):
                 continue
             if self._get_files_in_use(frozenset(chosen)).overlaps_task(tasks[name]):
@@ -88,16 +95,18 @@ class AvailableWork:
                 yield name
         yield from overlapping
 
-    def reserve_workers_for_upcoming(self, names: Iterable[str], pool: AgentPool, idle: int) -> Iterable[str]:
-        """Return the leading tasks that a pool with this many ``idle`` workers can take while it keeps one worker
-        free for each better upcoming task.
+    def limit_tasks_to_keep_workers_free(self, names: Iterable[str], pool: AgentPool, idle: int) -> Iterable[str]:
+        """Return the first tasks of ``names`` that ``pool`` may claim while it keeps one worker free for each better
+        task that is about to become ready.
+
+        ``idle`` is the number of the pool's idle workers.
         """
         tasks, workers = self.board.tasks, self._workers
         if workers is None or len(self._upcoming_tasks) < idle:
             return names
         index, awaited = (
             get_task_index(tasks),
-            [each for each in self._upcoming_tasks if workers.may_take(pool, tasks[each.name])],
+            [each for each in self._upcoming_tasks if workers.may_pool_take_task(pool, tasks[each.name])],
         )
         size = max(pool.size, sum(each.size for each in workers.pools if each.available))
         ranks, per_worker = index.get_ranks(tasks), len(index.get_task_names(TaskGroup.UNFINISHED)) / size
@@ -110,8 +119,11 @@ class AvailableWork:
 
     @property
     def upcoming_deadline_ms(self) -> int | None:
-        """When the first upcoming task is no longer worth waiting for, or a council's work window opens. None if
-        neither is awaited."""
+        """This is the time at which idle workers should decide again, or None if they wait for no particular time.
+
+        At that time, a task that is about to become ready is no longer worth waiting for, or a council's work window
+        opens.
+        """
         if (council := self.board.council) and council.phase == "WORK" and self._workers:
             opens_in_ms = council.openings["work"].opens_in_ms
             return self._workers.now_ms + opens_in_ms if opens_in_ms else None
@@ -127,7 +139,9 @@ class AvailableWork:
         return list(find_upcoming_tasks(board.tasks, submitted, self._workers.now_ms)) if self._workers else []
 
     def exclude_overlapping_tasks(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
-        """Return those tasks that are not expected to touch the same files as unmerged work or a ``chosen`` task."""
+        """Return the tasks in ``names`` that are not expected to touch the same files as unmerged work or as a task
+        in ``chosen``.
+        """
         files = self._get_files_in_use(frozenset(chosen))
         return [name for name in names if not files.overlaps_task(self.board.tasks[name])]
 
@@ -145,14 +159,14 @@ class AvailableWork:
         return self._expected[chosen]
 
     def list_claimed_tasks(self, principal: str) -> list[str]:
-        """List the tasks that this agent has claimed."""
+        """List the tasks that the agent ``principal`` has claimed."""
         return self._claims_by_owner.get(principal, [])
 
     def list_reviewable_tasks(self, principal: str) -> list[str]:
-        """List the submissions that await a verdict which this agent may give, the most urgent first."""
+        """List the submitted tasks that the agent ``principal`` may review, most urgent first."""
         tasks = self._reviewable_submissions.items()
         if self.board.council:
-            return [name for name, _ in tasks if members.may_review(self.board, principal, name)]
+            return [name for name, _ in tasks if members.is_members_turn_to_review(self.board, principal, name)]
         return [name for name, task in tasks if not task.is_written_by(principal) and principal not in task.verdicts]
 
     @cached_property
@@ -166,21 +180,22 @@ class AvailableWork:
     def _reviewable_submissions(self) -> dict[str, BoardTask]:
         names = sort_by_rank(self.board.tasks, self.board.list_in_states(TaskState.DONE))
         tasks = {name: self.board.tasks[name] for name in names}
-        return {name: task for name, task in tasks.items() if not _is_closed_to_agents(task, self.board.rules)}
+        return {name: task for name, task in tasks.items() if not _is_closed_to_agent_reviews(task, self.board.rules)}
 
 
 def count_finished_tasks(board: BoardSnapshot) -> int:
-    """Count the finished tasks. Blocked tasks measure their wait by this number."""
+    """Count the board's finished tasks. A blocked task waits until this count reaches a certain value."""
     return board.totals.finished
 
 
 def list_claimable_tasks(board: BoardSnapshot, workers: PresentWorkers | None = None) -> list[str]:
-    """The tasks that some worker should claim now, the best first. Without ``workers``, labels play no part.
+    """List the tasks that some worker should claim now, best first.
 
-    In a council, they include those that wait for a plan or its window.
+    If ``workers`` is None, the tasks' labels are ignored. If the board has a council, the list includes tasks that
+    still wait for the council's plan or work window.
     """
     now, tasks = count_finished_tasks(board), board.tasks
-    workers = workers and members.add_members(board, workers)
+    workers = workers and members.add_council_members_to_workers(board, workers)
     left_out = set(_map_postponed_conflicts(board, workers)).union(
         *workers.find_tasks_lacking_workers(board).values() if workers else ()
     )
@@ -196,7 +211,7 @@ def list_claimable_tasks(board: BoardSnapshot, workers: PresentWorkers | None = 
     ):
         conflicted = [name for name in waiting if _has_wait_outcome(tasks[name], AttemptOutcome.CONFLICT)]
         return conflicted + _exclude_tasks(awake, set(conflicted))
-    untried = [name for name in ready if name not in asleep or not _has_given_up_at(tasks[name], now)]
+    untried = [name for name in ready if name not in asleep or not _has_given_up_at_merge_count(tasks[name], now)]
     if untried or any(_iter_next_merge_candidates(board, now)):
         return sorted(untried, key=lambda name: _get_unblock_merge_count(tasks[name]))
     return ready  # nothing can help them any more: from now on, giving up costs a try
@@ -207,42 +222,46 @@ def _exclude_tasks(names: list[str], left_out: set[str]) -> list[str]:
 
 
 def list_reviewable_submissions(board: BoardSnapshot, principal: str) -> list[str]:
-    """List the submissions that await a verdict which this agent may give."""
+    """List the submitted tasks that the agent ``principal`` may review."""
     return AvailableWork(board).list_reviewable_tasks(principal)
 
 
 def needs_a_person(task: BoardTask, rules: TaskRules, council: BoardCouncil | None = None) -> bool:
-    """Return whether the task is stuck, or has a submission that agents may not review or could not decide on."""
+    """Return whether ``task`` needs a person: it is stuck, or agents may not review its submission or have reached
+    no verdict on it.
+    """
     if task.state != TaskState.DONE:
         return task.state == TaskState.STUCK
-    if council and council.is_approved(task, rules):
+    if council and council.is_submission_approved(task, rules):
         return False
     lacks_reviewers = council is not None and council.lacks_reviewers(task, rules)
-    return lacks_reviewers or is_review_undecided(task, rules) or _is_closed_to_agents(task, rules)
+    return lacks_reviewers or is_review_undecided(task, rules) or _is_closed_to_agent_reviews(task, rules)
 
 
-def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:
-    """Return whether the submission is held for a person or not pushed, or its task has no budget left for a review."""
+def _is_closed_to_agent_reviews(task: BoardTask, rules: TaskRules) -> bool:
+    """Return whether agents may not review the task's submission, because it is held for a person, is not pushed
+    yet, or has no budget left.
+    """
     return bool(task.holds or task.awaited_push or budgets.task_spent(rules, task))
 
 
 def only_a_person_can_help(board: BoardSnapshot, workers: PresentWorkers | None = None) -> bool:
     """Return whether agents and mergers can do nothing more now. That is also true if all tasks are finished."""
     if council := board.council:
-        if council.needs_person(board.rules):
+        if council.is_waiting_for_person(board.rules):
             return council.is_quarantined or not board.list_in_states(TaskState.CLAIMED)
-        if council.phase != "PLAN" or council.list_unsubmitted(board.tasks):
+        if council.phase != "PLAN" or council.list_unsubmitted_work(board.tasks):
             return False
     return not _has_work_under_way(board) and not list_claimable_tasks(board, workers)
 
 
 def has_claim_or_pending_merge(board: BoardSnapshot) -> bool:
-    """Return whether the board still advances if no attempt and no review begins, because a task is claimed or
-    about to be merged.
+    """Return whether any task is claimed or about to be merged, so that the board advances even if no new attempt
+    or review begins.
     """
     active = [board.tasks[name] for name in board.active]
-    council = None if board.council is None or board.council.needs_person(board.rules) else board.council
-    if council and (council.plan or any(council.is_approved(task, board.rules) for task in active)):
+    council = None if board.council is None or board.council.is_waiting_for_person(board.rules) else board.council
+    if council and (council.plan or any(council.is_submission_approved(task, board.rules) for task in active)):
         return True
     return any(task.state != TaskState.DONE and _is_under_way(task, board) for task in active)
 
@@ -261,7 +280,9 @@ def _has_work_under_way(board: BoardSnapshot) -> bool:
 
 
 def find_task_to_redo_first(board: BoardSnapshot, name: str, workers: PresentWorkers | None = None) -> str | None:
-    """Return the task for which this open task waits because both have conflicted in the same file, or None."""
+    """Return the task that must be redone before the open task ``name``, because both had a merge conflict in the
+    same file. Return None if there is no such task.
+    """
     task = board.tasks[name]
     return (
         _map_postponed_conflicts(board, workers).get(name) if task.conflicts and task.state == TaskState.OPEN else None
@@ -269,10 +290,11 @@ def find_task_to_redo_first(board: BoardSnapshot, name: str, workers: PresentWor
 
 
 def _map_postponed_conflicts(board: BoardSnapshot, workers: PresentWorkers | None) -> dict[str, str]:
-    """Map each task that could begin, but must let another conflicting task be redone first, to that other task.
+    """Map each ready task that must wait because of a merge conflict to the task that is redone first in the same
+    files.
 
-    A task that is being redone reserves its files, and so does one that is next to be claimed. One that is blocked,
-    whose agent was unavailable, or that no worker can take, reserves none, since it may not begin for a long time.
+    A task reserves its conflicting files while it is being redone or is next to be claimed. A task reserves no files if
+    it is blocked, if its agent was unavailable, or if no worker can take it, since it may not begin for a long time.
     """
     tasks = {name: board.tasks[name] for name in get_task_index(board.tasks).get_task_names(TaskGroup.CONFLICTED)}
     reserved: dict[str, str] = {}
@@ -297,8 +319,10 @@ def _map_postponed_conflicts(board: BoardSnapshot, workers: PresentWorkers | Non
 
 
 def _rank_for_redo(task: BoardTask) -> int:
-    """Rank a task that has just conflicted first, then one that has failed or was interrupted since, and then all
-    others.
+    """Return the sort key that decides which task is redone first after a merge conflict.
+
+    A task that has just conflicted comes first, then a task that has failed or was interrupted since its conflict, and
+    then all other tasks.
     """
     if not task.wait:
         return 1
@@ -306,10 +330,10 @@ def _rank_for_redo(task: BoardTask) -> int:
 
 
 def _is_being_redone(task: BoardTask, board: BoardSnapshot) -> bool:
-    """Return whether the task is under way.
+    """Return whether agents or a merger are currently advancing ``task``, which had a merge conflict.
 
-    A task in review counts only if agents review it: one has reviewed the task before, and did not last report that it
-    is unavailable.
+    A task in review counts only if an agent has reviewed the task before, and the latest reviewer of its submission was
+    not unavailable.
     """
     if task.state == TaskState.DONE:
         reviews = [each for each in task.attempts or () if each.role == AttemptRole.REVIEW]
@@ -322,42 +346,51 @@ def _is_being_redone(task: BoardTask, board: BoardSnapshot) -> bool:
 
 
 def can_other_tasks_help(board: BoardSnapshot, name: str, began_at: int) -> bool:
-    """Return whether a task that gave up may find what it needs later.
+    """Return whether the work of other tasks may still provide what the task ``name`` lacked when its agent gave up.
 
-    That is so if the target has moved since its attempt began, at ``began_at`` merges, or if another task can still
-    move it.
+    ``began_at`` is the number of tasks that were finished when the attempt began. The result is true if that number has
+    changed since, or if another task can still be merged.
     """
     now = count_finished_tasks(board)
     return now != began_at or any(other != name for other in _iter_next_merge_candidates(board, now))
 
 
 def select_new_dependencies(board: BoardSnapshot, name: str, needs: Sequence[str]) -> tuple[str, ...]:
-    """Return those of the tasks that an agent says it ``needs`` for which the task ``name`` can wait."""
+    """Return the tasks in ``needs``, as named by a blocked agent, that can become new dependencies of the task
+    ``name``.
+
+    Leave out unknown and finished tasks, existing dependencies, and tasks that would form a cycle.
+    """
     tasks, after = board.tasks, board.tasks[name].after
     unfinished = (each for each in needs if each in tasks and each not in after and not tasks[each].is_finished)
     return tuple(each for each in unfinished if not depends_on(tasks, each, name))[
-        : min(AFTER_MAX, DEPENDENCIES_MAX - len(after))
+        : min(NEEDED_TASKS_MAX, DEPENDENCIES_MAX - len(after))
     ]
 
 
 def compute_merges_to_wait(task: BoardTask) -> int:
-    """Return for how many merges a task must wait if it gives up now."""
+    """Return for how many merges of other tasks ``task`` must wait if its agent gives up now.
+
+    The number doubles with each consecutive blocked attempt.
+    """
     in_a_row = takewhile(lambda each: each.outcome == AttemptOutcome.BLOCKED, reversed(_list_conclusive_attempts(task)))
     return 1 << len(list(in_a_row))
 
 
 def _iter_next_merge_candidates(board: BoardSnapshot, now: int) -> Iterator[str]:
     """Yield the tasks that may be merged next."""
-    return (name for name in chain(board.active, board.ready) if _can_move_target(board.tasks[name], board, now))
+    return (name for name in chain(board.active, board.ready) if _can_be_merged_next(board.tasks[name], board, now))
 
 
-def _can_move_target(task: BoardTask, board: BoardSnapshot, now: int) -> bool:
-    """Return whether the task may be the next one to be merged. One that has given up on the current target cannot
-    be.
+def _can_be_merged_next(task: BoardTask, board: BoardSnapshot, now: int) -> bool:
+    """Return whether ``task`` could be the next task that is merged into the target branch.
+
+    A task whose agent has given up since the last merge cannot be next. ``now`` is the current number of finished
+    tasks.
     """
     match task.state:
         case TaskState.OPEN | TaskState.CLAIMED:
-            return not task.list_blocking_dependencies(board.tasks) and not _has_given_up_at(task, now)
+            return not task.list_blocking_dependencies(board.tasks) and not _has_given_up_at_merge_count(task, now)
         case TaskState.STUCK:
             return task.wait.outcome in _AWAITING_PERSON_OUTCOMES if task.wait else False
         case _:
@@ -375,7 +408,7 @@ def _is_under_way(task: BoardTask, board: BoardSnapshot) -> bool:
             return False
 
 
-def _has_given_up_at(task: BoardTask, now: int) -> bool:
+def _has_given_up_at_merge_count(task: BoardTask, now: int) -> bool:
     return any(
         (last.outcome, last.merges) == (AttemptOutcome.BLOCKED, now) for last in _list_conclusive_attempts(task)[-1:]
     )

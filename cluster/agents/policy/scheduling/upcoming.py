@@ -1,10 +1,12 @@
 """Finds the tasks that are about to become ready, and for which a worker should stay free.
 
-A worker is free as soon as it has submitted, but the next task of that chain is ready only after the merge. If the
-worker took another task meanwhile, each step of the longest chain would wait for a whole attempt.
+A worker is free as soon as it has submitted its work, but a task that depends on this work is ready only after the
+merge. If the worker took another task meanwhile, each step of the longest chain of dependencies would wait for a whole
+attempt.
 
-So one worker stays free for each such task, if that is more urgent than the best ready one, or if it is as urgent and
-its chain is longer and decides when all is done. It waits at most a quarter as long as the submitted attempt took.
+So one worker stays free for an upcoming task if that task is more urgent than the best ready task, or if it is equally
+urgent and its chain is longer and determines when all work is done. The worker waits at most a quarter as long as the
+submitted attempt took.
 """
 
 from __future__ import annotations
@@ -22,14 +24,19 @@ CRITICAL_CHAIN_FRACTION = 0.5
 
 
 class UpcomingTask(NamedTuple):
-    """Describes an open task that waits only for submitted work. It is worth waiting for until ``until_ms``."""
+    """Describes an open task whose remaining dependencies are all submitted, so that it is about to become ready.
+
+    A worker may stay free for this task until ``until_ms``.
+    """
 
     name: str
     rank: TaskRank
     until_ms: int
 
     def outranks(self, ready: TaskRank, tasks_per_worker: float) -> bool:
-        """Return whether a worker should wait for this task instead of taking a ready one with the given rank."""
+        """Return whether a worker should stay free for this upcoming task instead of taking a ready task whose rank
+        is ``ready``.
+        """
         if self.rank.priority != ready.priority:
             return self.rank.priority < ready.priority
         return self.rank.chain > ready.chain and self.rank.chain >= CRITICAL_CHAIN_FRACTION * tasks_per_worker
@@ -38,9 +45,9 @@ class UpcomingTask(NamedTuple):
 def find_upcoming_tasks(
     tasks: Mapping[str, BoardTask], submitted: Iterable[str], now_ms: int
 ) -> Iterator[UpcomingTask]:
-    """Yield the tasks that are worth waiting for.
+    """Yield the open tasks that are about to become ready, and for which a worker may stay free.
 
-    The ``submitted`` tasks are those that will be merged without a person.
+    ``submitted`` names the tasks that will be merged without a person's help.
     """
     index = get_task_index(tasks)
     awaited = {name: until_ms for name in submitted if (until_ms := _compute_wait_deadline_ms(tasks[name])) > now_ms}

@@ -23,12 +23,12 @@ _TASKS_MD_COMPANION_FILES = (
 
 
 def find_mentioned_paths(tasks: Iterable[BoardTask], start: str) -> set[str]:
-    """Return every path that these tasks may refer to, relative to the top of the repository.
+    """Return every path that ``tasks`` may refer to, relative to the top of the repository.
 
-    Most of them do not exist.
+    Most of these paths do not exist.
 
-    A name may be relative to the top, to the task's plan, or to ``start``, the folder where the user has typed the
-    command. The plans themselves are left out, since the tasks contain their text.
+    A name in a task may be relative to the top of the repository, to the task's plan file, or to ``start``, the folder
+    in which the user has typed the command. The plan files themselves are left out, since the tasks contain their text.
     """
     paths, plans = set[str](), set[str]()
     for task in tasks:

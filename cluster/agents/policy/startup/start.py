@@ -1,7 +1,7 @@
 """Decides what `swoosh up` does at its start, given the user's options, the rights of their key, and the board's rules.
 
-A rule is sent only if it changes. So a start without options needs no rights, and undoes nothing that a colleague has
-set meanwhile.
+A rule of the board is sent only if it changes. So a start without options needs no rights, and undoes nothing that a
+colleague has set meanwhile.
 """
 
 from __future__ import annotations
@@ -18,31 +18,30 @@ from swoosh.state import Budget, TaskRules
 
 
 class ProjectRights(StrEnum):
-    """Says what a key may do in a project. These are the levels that an invitation offers."""
+    """Lists the levels of rights that a user's key can have in a project. An invitation grants one of these levels."""
 
     COLLEAGUE = "colleague"
     AGENTS = "agents"
 
     @property
     def may_merge(self) -> bool:
-        """Return whether `swoosh up` may also store rules and tasks, merge and serve councils, besides running
-        agents.
+        """Return whether these rights let `swoosh up` do more than run agents: store rules and tasks, merge work,
+        and serve councils.
         """
         return self is ProjectRights.COLLEAGUE
 
     @property
     def text(self) -> str:
-        """This phrase lists the key's permissions, and is written to follow the word "may"."""
+        """This is a phrase that lists what a key with these rights may do, such as "run agents"."""
         return "run agents, add tasks, review, steer, merge and change the rules" if self.may_merge else "run agents"
 
 
 @dataclass(frozen=True, slots=True)
 class BoardOptions:
-    """Holds the options that change the board.
+    """Holds the options of `swoosh up` that change the board.
 
-    ``forge`` is True for --forge, False for --no-forge, and None for neither.
-
-    ``council`` is the same for --council.
+    ``forge`` is True for --forge, False for --no-forge, and None if neither is given. ``council`` represents --council
+    in the same way.
     """
 
     rules: RuleOptions = field(default_factory=RuleOptions)
@@ -57,11 +56,11 @@ class StartupDecision:
     """Says what one run of `swoosh up` does.
 
     Attributes:
-        options: These are the options that apply.
+        options: These are the user's options that take effect.
         merges: The run starts the merger, syncs the plans and serves councils.
-        tries_rules: Setup and check run once before the agents start.
-        finds_check: The run then detects the repository's usual check, if the board has none.
-        ignores_options: The user has given options that the key may not use.
+        tries_rules: The setup command and the check run once before the agents start.
+        finds_check: The run detects the repository's usual test command, if the board has no check.
+        ignores_options: The user has given options that their key may not use.
     """
 
     rights: ProjectRights
@@ -75,9 +74,10 @@ class StartupDecision:
 def decide_startup(
     options: BoardOptions, rights: ProjectRights, *, has_agents: bool, only_plans: bool, wants_no_check: bool
 ) -> StartupDecision:
-    """Decide what a run does.
+    """Decide what a run of `swoosh up` does at its start.
 
-    ``only_plans`` is true for `swoosh plan`, and ``wants_no_check`` after an earlier ``--check ''``.
+    ``only_plans`` is true for `swoosh plan`. ``wants_no_check`` is true if the user has passed ``--check ''`` in an
+    earlier run.
     """
     finds_check = options.rules.check is None and not wants_no_check
     start = StartupDecision(rights, options, not only_plans, has_agents and not only_plans, finds_check)
@@ -89,14 +89,19 @@ def decide_startup(
 
 @dataclass(frozen=True, slots=True)
 class ConfigureRulesStep:
-    """Sets base, target, check, approvals and tries. The statechart takes these only together."""
+    """Describes the step that sets the board's base branch, target branch, check, approvals and tries.
+
+    The statechart accepts these five rules only together.
+    """
 
     rules: TaskRules
 
 
 @dataclass(frozen=True, slots=True)
 class ChangeRulesStep:
-    """Holds the arguments of ``Board.change_rules``."""
+    """Describes the step that changes the board's setup command, protected paths or cache folders, through
+    ``Board.change_rules``.
+    """
 
     setup: str | None = None
     protected: tuple[str, ...] | None = None
@@ -105,7 +110,7 @@ class ChangeRulesStep:
 
 @dataclass(frozen=True, slots=True)
 class SetBudgetsStep:
-    """Holds the arguments of ``Board.set_budgets``."""
+    """Describes the step that sets the budgets per task and per day, through ``Board.set_budgets``."""
 
     task: Budget | None = None
     day: Budget | None = None
@@ -113,7 +118,7 @@ class SetBudgetsStep:
 
 @dataclass(frozen=True, slots=True)
 class LimitFollowUpsStep:
-    """Holds the argument of ``Board.limit_follow_ups``."""
+    """Describes the step that sets the board's limit on follow-up tasks, through ``Board.limit_follow_ups``."""
 
     most: int | None
 
@@ -122,10 +127,11 @@ RuleStep = ConfigureRulesStep | ChangeRulesStep | SetBudgetsStep | LimitFollowUp
 
 
 def build_rule_steps(rights: ProjectRights, before: TaskRules, wanted: TaskRules, now: TaskRules) -> list[RuleStep]:
-    """Build the steps that store the ``wanted`` rules, which were derived from those that the board had ``before``.
+    """Build the steps that store the ``wanted`` rules on the board.
 
-    A trial run may take minutes, so the board may have other rules ``now``. Steps that an older statechart would refuse
-    come first, so that a refused start changes nothing.
+    ``before`` holds the rules from which ``wanted`` was derived, and ``now`` holds the board's current rules. The two
+    may differ, because the trial run in between can take minutes. Steps that an older statechart would refuse come
+    first, so that a refused start changes nothing.
     """
     if not rights.may_merge:
         return []

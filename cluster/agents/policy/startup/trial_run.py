@@ -1,4 +1,6 @@
-"""Decides what happens if the check fails before any agent has worked, and words the messages for the user."""
+"""Decides what happens if the check fails in its trial run, before any agent has worked, and formats the messages
+for the user.
+"""
 
 from __future__ import annotations
 
@@ -14,20 +16,23 @@ class FailedTrialDecision(Enum):
     """Says what happens to a check command that has failed in the trial run."""
 
     TARGET_BROKEN = auto()
-    """The check passes on the user's branch, so the command is correct and is kept."""
+    """The check passes on the user's branch, so the check command is correct and is kept. The target branch is
+    broken.
+    """
     KEEP = auto()
-    """The command is kept, because the user has chosen it or it has passed before."""
+    """The check command is kept, because the user has chosen it or it has passed before."""
     ASK = auto()
     DROP = auto()
-    """The command is dropped, because nobody can be asked.
+    """The detected check command is dropped, because no user is there to confirm it.
 
-    Otherwise the merger would refuse all work for a command that the user never chose.
+    Otherwise the merger would refuse all work because of a command that the user never chose.
     """
 
 
 def decide_after_failed_trial(*, passes_on_branch: bool, is_new: bool, can_ask: bool) -> FailedTrialDecision:
-    """Decide what happens to a check that failed its trial run. It ``is_new`` if SWOOSH has detected it at this
-    start.
+    """Decide whether to keep or drop a check command that has failed its trial run, or to ask the user.
+
+    ``is_new`` says that SWOOSH has detected the command during this start of `swoosh up`.
     """
     if passes_on_branch:
         return FailedTrialDecision.TARGET_BROKEN

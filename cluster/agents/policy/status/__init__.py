@@ -1,1 +1,3 @@
-"""Works out the status of tasks, of the merge queue and of the usage. The page and the commands share these words."""
+"""Derives the status of tasks, of the merge queue and of the agents' usage, in wording that the web page and the
+commands share.
+"""

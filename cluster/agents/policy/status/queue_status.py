@@ -31,7 +31,9 @@ if TYPE_CHECKING:
 
 CHECKS_SHOWN, WAITING_SHOWN = 8, 30
 MERGER_IDLE_THRESHOLD_MS = 60_000
-"""If tasks wait this long without a reason and without a check, no merger seems to be running."""
+"""If accepted tasks wait this many milliseconds without a recorded reason and without a running check, the user is
+told that no merger seems to run.
+"""
 _LISTED_TASKS_MAX = 5
 _LABEL_BY_CHECK_OUTCOME: dict[str, str] = {CheckOutcome.SETUP_FAILED: "setup failed"}
 
@@ -39,15 +41,18 @@ _LABEL_BY_CHECK_OUTCOME: dict[str, str] = {CheckOutcome.SETUP_FAILED: "setup fai
 
 
 def get_running_check(queue: MergeQueue, now_ms: int) -> RunningCheck | None:
-    """Return the check that is running, or None.
+    """Return the merge queue's running check, or None.
 
-    A check that has exceeded its time limit has lost its merger, and counts as over.
+    A check that has exceeded its time limit counts as over, because its merger must have gone away.
     """
     return queue.running if queue.running and now_ms < queue.running.until_ms else None
 
 
 def describe_check_subject(purpose: str, tasks: Sequence[str], count: int = 0) -> str:
-    """Describe what a check was run on. If the ``tasks`` are not known, give their ``count``."""
+    """Describe what a merge queue's check was run on, such as a batch of tasks or the target branch alone.
+
+    If the names of the ``tasks`` are not known, their ``count`` is used.
+    """
     named = format_name_list(tasks, _LISTED_TASKS_MAX) or format_count_with_noun(count, "task")
     match purpose:
         case CheckPurpose.BATCH:
@@ -63,9 +68,9 @@ def describe_check_subject(purpose: str, tasks: Sequence[str], count: int = 0) -
 
 
 def describe_check_outcome(outcome: str, output: str, duration_ms: int) -> str:
-    """Describe how a check ended, and after what time.
+    """Describe how a merge queue's check ended, and how long it took.
 
-    A check that passed without any ``output`` has run no check command.
+    A check that passed without any ``output`` is described as not run, since the project had no check command.
     """
     if outcome == CheckOutcome.PASSED and not output:
         return "nothing was checked, since there is no check command"
@@ -79,9 +84,9 @@ def describe_check_result(check: Check) -> str:
 
 
 def format_task_checks(task: BoardTask, output_of: Callable[[Check], str | None]) -> Iterator[str]:
-    """Yield lines about the checks of a task's last submission.
+    """Yield lines about the merge queue's checks of a task's last submission.
 
-    ``output_of`` returns where a check's output is, if it has any.
+    ``output_of`` returns the location of a check's output, or None if the check has no output.
     """
     checks = [each for each in task.checks or () if each.output or not each.passed]
     for check in checks:
@@ -96,7 +101,9 @@ def format_task_checks(task: BoardTask, output_of: Callable[[Check], str | None]
 
 
 def describe_batch_size(count: int) -> str:
-    """Say with how many other tasks a task is checked in a batch of this size."""
+    """Describe a batch of ``count`` tasks from the view of one task in it: "alone", or "together with 2 other
+    tasks".
+    """
     return "alone" if count <= 1 else f"together with {format_count_with_noun(count - 1, 'other task')}"
 
 
@@ -185,8 +192,9 @@ def build_queue_status(board: BoardSnapshot, queue: MergeQueue, now_ms: int) -> 
 
 
 def explain_unmerged_status(status: TaskStatus) -> str | None:
-    """Say what is happening to an accepted task, or what delays it. Return None if it simply has not had its turn
-    yet.
+    """Say why an accepted task with this ``status`` is not merged yet.
+
+    Return None if the task only waits for its turn in the merge queue.
     """
     match status:
         case MergeDelayed(reason):
@@ -214,7 +222,10 @@ def explain_unmerged_status(status: TaskStatus) -> str | None:
 
 
 def explain_queue_wait(name: str, board: BoardSnapshot, queue: MergeQueue, now_ms: int) -> str:
-    """Say why an accepted task is not merged yet, even if it only waits for its turn."""
+    """Say why the accepted task ``name`` is not merged yet.
+
+    Always give a reason, even if the task only waits for its turn in the merge queue.
+    """
     task, running = board.tasks[name], get_running_check(queue, now_ms)
     if why := explain_unmerged_status(derive_task_status(name, board, running)):
         return why
@@ -239,7 +250,7 @@ def _build_finished_check_status(check: Check, now_ms: int) -> FinishedCheckStat
 
 
 def format_target_status(status: QueueStatus) -> Iterator[str]:
-    """Yield lines with the target's commit, its problems, and the running check."""
+    """Yield the lines of `swoosh queue` that show the target branch's commit and problems, and the running check."""
     at = f" at {status.commit[:SHORT_COMMIT_DIGITS]}" if status.commit else "; its commit is not recorded"
     yield f"Target:  {to_one_line(status.target)}{at}" + (", after a reset" if status.resetting else "")
     yield f"Check:   {to_one_line(status.check)}" if status.check else "Check:   none; work is merged unchecked"

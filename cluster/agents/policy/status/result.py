@@ -1,6 +1,7 @@
-"""Summarizes the work that the user has not taken yet: which tasks to read first, and its size, tests and cost.
+"""Summarizes the merged work that the user has not taken into their branch yet: which tasks to read first, and its
+size, tests and cost.
 
-`swoosh report`, `swoosh review` and the page all render this. Only git knows which work is taken; see
+`swoosh report`, `swoosh review` and the web page all render this summary. Only git knows which work is taken; see
 take/outstanding.py.
 """
 
@@ -20,9 +21,10 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, Finding, FindingKind, RunKind, RunOutcome, TaskState
 
 FOLLOW_UP_SOURCE_PREFIX = "follow-up:"
-"""This begins the ``source`` of a task that a person has requested after reading merged work.
+"""This prefix begins the ``source`` field of a follow-up task, which a person requests after reading a merged task's
+work.
 
-The id of the merged task follows.
+The id of the merged task follows the prefix.
 """
 _OUTCOMES_WITHOUT_RESULT = frozenset[str](
     {RunOutcome.NOT_RUN, RunOutcome.TOO_SLOW, RunOutcome.TIMED_OUT, RunOutcome.UNKNOWN}
@@ -32,8 +34,9 @@ _WEIGHT_BY_REMARK_PREFIX = {
     **{findings.get_finding_headline(each): findings.get_finding_weight(each) for each in map(Finding, FindingKind)},
     **dict.fromkeys((findings.DELETES_TEST_FILES, findings.REMOVES_TESTS), findings.SERIOUS_FINDING_WEIGHT),
 }
-"""This maps the beginning of a remark to its weight. Older workers and statecharts recorded findings only as such
-text.
+"""Maps the first words of a submission gate's remark to the weight of the matching finding.
+
+Older workers and statecharts recorded findings only as remarks in text.
 """
 
 
@@ -48,9 +51,8 @@ class ChangeSize(msgspec.Struct, frozen=True):
 class OutstandingWork(msgspec.Struct, frozen=True):
     """Describes the merged ``tasks`` that the user's branch lacks according to git, oldest first.
 
-    ``command`` takes them.
-
-    If the target ``is_outdated``, it has commits that the user has removed from their branch.
+    ``command`` is the command line that brings these tasks into the user's branch. ``is_outdated`` says that the target
+    branch has commits that the user has removed from their branch.
     """
 
     tasks: tuple[str, ...]
@@ -60,9 +62,10 @@ class OutstandingWork(msgspec.Struct, frozen=True):
 
 
 class ReviewConcern(msgspec.Struct, frozen=True):
-    """Describes a finding or a remark in words. A ``serious`` one casts doubt on the result of the check.
+    """Describes a finding or a remark about a submission, for a person who reviews it.
 
-    ``subjects`` are the first tests, files or commands that it is about, and ``more`` counts the others.
+    ``serious`` says that the concern casts doubt on the result of the check. ``subjects`` are the first few tests,
+    files or commands that it is about, and ``more`` counts the remaining subjects.
     """
 
     kind: str
@@ -89,10 +92,11 @@ class TaskWithFindings(msgspec.Struct, frozen=True):
 
 
 class PassingTests(msgspec.Struct, frozen=True):
-    """Counts the tests that pass without and with the work. None means unknown.
+    """Counts the tests that pass before and after the merged work of some tasks. A count of None is unknown.
 
-    Each task was tested on its own base. ``gained`` and ``lost`` add up their differences, so for several tasks
-    ``after`` is an estimate. ``uncounted`` tasks have no such numbers. ``text`` and ``detail`` put all this into words.
+    Each task was tested on its own base commit. ``gained`` and ``lost`` add up the tasks' differences, so for several
+    tasks ``after`` is an estimate. ``uncounted`` is the number of tasks without test counts. ``text`` and ``detail``
+    describe these figures in words.
     """
 
     before: int | None
@@ -105,16 +109,16 @@ class PassingTests(msgspec.Struct, frozen=True):
 
 
 class UntakenWorkSummary(msgspec.Struct, frozen=True, kw_only=True):
-    """Summarizes the work that the user has not taken yet.
+    """Summarizes the merged work that the user has not taken into their branch yet.
 
-    If git cannot tell, it covers all merged work, without ``size`` and ``command``.
+    If git cannot tell which work is taken, the summary covers all merged work, and ``size`` and ``command`` are None.
 
     Attributes:
-        read_first: It lists the tasks with findings, the most important first, and submissions with a serious one.
+        read_first: It lists the merged tasks with findings and the unmerged tasks with serious findings, by importance.
         tasks: It lists the merged tasks in reading order. Work that was reverted since is left out.
-        untested: This many of them may lack findings, because a test run was not made or has no result.
-        unchecked: This many were merged without a check.
-        usage: It is the usage of their attempts and reviews.
+        untested: It counts the tasks that may lack findings, because a test run was not made or has no result.
+        unchecked: It counts the tasks that were merged without a check.
+        usage: It is the usage of the tasks' attempts and reviews.
     """
 
     read_first: list[TaskWithFindings]
@@ -202,9 +206,11 @@ def _build_concern(kind: str, weight: int, headline: str, subjects: Sequence[str
 
 
 def _exclude_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
-    """Return the tasks without each pair of a task and its revert, which cancel each other out.
+    """Return the tasks in ``names``, leaving out each pair of a task and its revert, since the two cancel each other
+    out.
 
-    Keep a revert made by an agent, which may have done more, and a removed revert, for which that is unknown.
+    Keep a pair if an agent made the revert, since the agent may have changed more. Also keep it if the revert was
+    removed after the retention period, since its author is then unknown.
     """
     kept = {name: tasks[name] for name in names if name in tasks}
     for name in reversed(list(kept)):

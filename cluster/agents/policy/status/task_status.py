@@ -1,8 +1,8 @@
 """Derives what a task is doing or waiting for, as one typed value.
 
 The log keeps a task as flat fields, some of which outlive the state in which they were set. Only this module works out
-what they mean for a person. Views match on the result: task_wording.py puts it into words, and views/needs.py says what
-it needs.
+what those fields mean for a person. Views match on the resulting status: task_wording.py puts it into words, and
+views/needs.py says what a person must do about it.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from cluster.agents.policy.tasks.unmerged_dependencies import (
     list_unmerged_dependencies,
 )
 from swoosh import budgets
-from swoosh.board_council import BoardCouncil, Obstacle, Seat
+from swoosh.board_council import BoardCouncil, ClaimObstacle, CouncilSeat
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
-from swoosh.council_waits import find_seat_for, is_without_member
+from swoosh.council_waits import find_task_seat, is_task_missing_member
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import (
     AgentInputRequest,
@@ -42,9 +42,9 @@ if TYPE_CHECKING:
 
 
 class TaskReturnReason(Struct, frozen=True):
-    """Says why a task came back from an agent, a reviewer or the merger.
+    """Says why an agent, a reviewer or the merger has returned a task to the board.
 
-    The codes are set if it did not count as a failed attempt.
+    ``outcome`` and ``cause`` are set only if the return did not count as a failed attempt.
     """
 
     reason: str
@@ -54,19 +54,22 @@ class TaskReturnReason(Struct, frozen=True):
 
 
 class AnsweredReturn(Struct, frozen=True):
-    """The task came back with a question, which a person has answered."""
+    """Says that an agent returned the task with a question, to which a person has given ``answer``."""
 
     answer: str
 
 
 class ReadyToClaim(Struct, frozen=True):
-    """An agent can take the task now. ``last`` is None if the task is new."""
+    """Says that an agent can claim the task now.
+
+    ``last`` is why the task was last returned to the board, or None if the task is new.
+    """
 
     last: TaskReturnReason | AnsweredReturn | None
 
 
 class WaitingForDependencies(Struct, frozen=True):
-    """The task waits until these tasks are finished."""
+    """Says that a task waits until its dependencies, listed in ``tasks``, are finished."""
 
     tasks: list[str]
 
@@ -89,27 +92,32 @@ class NoMatchingWorker(Struct, frozen=True):
 
 
 class NoMatchingMember(Struct, frozen=True):
-    """It is for a role that nobody in the council can fill now. ``seat`` is None if the council has no such role."""
+    """Says that a task needs a council ``role`` that no member can fill now.
+
+    ``seat`` is None if the council has no such role.
+    """
 
     role: str
-    seat: Seat | None
+    seat: CouncilSeat | None
 
 
 class WaitingForCycle(Struct, frozen=True):
-    """A member could take it, but the council's cycle does not allow that now."""
+    """Says that a council member could take the task, but that the council's cycle does not allow it yet."""
 
-    obstacle: Obstacle
+    obstacle: ClaimObstacle
     last: TaskReturnReason | AnsweredReturn | None
 
 
 class WaitingForConflictingTask(Struct, frozen=True):
-    """Another task has conflicted in the same files, and is redone first."""
+    """Says that a task waits because another ``task`` had a merge conflict in the same files and is redone first."""
 
     task: str
 
 
 class LeftToOtherAgentKinds(Struct, frozen=True):
-    """The task has failed, and is reserved for these kinds of agents for a while."""
+    """Says that an attempt at the task has failed, so the task is reserved for a while for the other kinds of
+    agents in ``kinds``.
+    """
 
     kinds: list[str]
     last: TaskReturnReason | AnsweredReturn | None
@@ -134,7 +142,7 @@ class EndedWithQuestion(Struct, frozen=True):
 
 
 class OutOfTries(Struct, frozen=True):
-    """The task has failed too often."""
+    """Says that a task has reached its retry limit, and waits for a person."""
 
     failures: int
     last: TaskReturnReason | AnsweredReturn | None
@@ -157,16 +165,16 @@ class PlanProposed(Struct, frozen=True):
 
 
 class InReview(Struct, frozen=True):
-    """The task's submission awaits verdicts.
+    """Says that the task's submission awaits verdicts.
 
     Attributes:
-        holds: They say why only a person may approve it.
+        holds: They say why only a person may approve the submission.
         undecided: It lists the latest review of each reviewer who reached no verdict, oldest first.
         budget_spent: It describes the task's usage, if that leaves no budget for a review.
-        needs_person: No agent will review it, even if reviewers are present.
-        unpushed: It says where the work is and why, if it awaits its push. With ``is_withheld``, an operator must allow
-            that.
-        lacks_reviewers: The council has too few members besides its authors.
+        needs_person: No agent will review the submission, even if reviewers are present.
+        unpushed: If the work is not pushed yet, it says where the work is and why.
+        is_withheld: An operator must allow the push.
+        lacks_reviewers: The council has too few members besides the submission's authors.
     """
 
     holds: tuple[str, ...]
@@ -178,8 +186,10 @@ class InReview(Struct, frozen=True):
     lacks_reviewers: bool = False
 
 
-class Approved(Struct, frozen=True):
-    """Its submission has the approvals that it needs, and the council accepts it in REVERB."""
+class ApprovedByCouncil(Struct, frozen=True):
+    """Says that the task's submission has enough approvals, and waits for the council to accept it in the phase
+    REVERB.
+    """
 
 
 class QueuedForMerge(Struct, frozen=True):
@@ -187,15 +197,15 @@ class QueuedForMerge(Struct, frozen=True):
 
 
 class BeingChecked(Struct, frozen=True):
-    """The task is part of the running check."""
+    """Says that the task is in the batch that the merge queue is checking now."""
 
     check: RunningCheck
 
 
 class MergeDelayed(Struct, frozen=True):
-    """The task is accepted, but the merger cannot go on with it.
+    """Says that the task is accepted, but that a problem keeps the merger from merging it.
 
-    ``code`` is a ``MergerProblem``; older mergers give none.
+    ``code`` is a ``MergerProblem``, or None if an older merger has recorded the delay.
     """
 
     reason: str
@@ -203,10 +213,11 @@ class MergeDelayed(Struct, frozen=True):
 
 
 class AwaitingForgeMerge(Struct, frozen=True):
-    """The task's pull request waits for people at the forge.
+    """Says that the task's pull request waits for people to merge it at the forge.
 
-    A draft contains the work of other tasks, and waits for those in ``after``, or else for its rebuild. ``closed``
-    lists those among them whose pull requests were closed.
+    A draft pull request also contains the work of other tasks. It waits for the tasks in ``after`` to be merged, and
+    then for SWOOSH to rebuild it. ``closed`` lists the tasks in ``after`` whose pull requests were closed without a
+    merge.
     """
 
     url: str
@@ -216,7 +227,7 @@ class AwaitingForgeMerge(Struct, frozen=True):
 
 
 class GoalPlanned(Struct, frozen=True):
-    """The task is a goal whose plan was accepted and has added these tasks."""
+    """Says that the task is a goal whose plan was accepted. ``added`` lists the tasks that the plan has added."""
 
     added: tuple[str, ...]
 
@@ -226,7 +237,10 @@ class CompletedWithoutMerge(Struct, frozen=True):
 
 
 class MergedStatus(Struct, frozen=True):
-    """The task's work has reached the target. ``is_altered`` is true if people have changed it in its pull request."""
+    """Says that the task's work is merged into the target branch.
+
+    ``is_altered`` is true if people have changed the work in its pull request.
+    """
 
     commit: str
     check: MergedCheckStatus
@@ -241,7 +255,7 @@ class DroppedStatus(Struct, frozen=True):
 
 
 class RemovedAfterRetention(Struct, frozen=True):
-    """The task has been finished for longer than the retention period. ``text`` says how it ended."""
+    """Says that the finished task's data was removed after the retention period. ``text`` says how the task ended."""
 
     text: str
 
@@ -264,7 +278,7 @@ TaskStatus = (
     | AwaitingInputStatus
     | PlanProposed
     | InReview
-    | Approved
+    | ApprovedByCouncil
     | AcceptedStatus
     | MergedStatus
     | DroppedStatus
@@ -275,8 +289,10 @@ TaskStatus = (
 def derive_task_status(
     name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkers | None = None
 ) -> TaskStatus:
-    """Derive the status of a task. ``running`` is the check that runs now, and ``workers`` are those present, if
-    known.
+    """Derive the status of the task ``name``.
+
+    ``running`` is the merge queue's running check, and ``workers`` are the workers that are present. Either may be None
+    if it is unknown.
     """
     task = board.tasks[name]
     if task.removed:
@@ -304,14 +320,14 @@ def is_altered_at_forge(task: BoardTask) -> bool:
 
 
 def derive_awaiting_input_status(task: BoardTask) -> AwaitingInputStatus | None:
-    """Return the status of a task that waits for an answer or a retry, or else None.
+    """Return the status of ``task`` if it waits for a person's answer or retry, or else None.
 
-    This part of ``derive_task_status`` needs no board.
+    Unlike ``derive_task_status``, this function needs only the task and not the whole board.
     """
     if task.state != TaskState.STUCK:
         return RunningAgentAsks(request) if task.state == TaskState.CLAIMED and (request := task.open_request) else None
     if not task.wait:
-        return OutOfTries(task.failures, find_last_return(task))
+        return OutOfTries(task.failures, find_last_return_reason(task))
     code, reason = task.wait.outcome, task.wait.reason
     return EndedWithQuestion(reason) if code == AttemptOutcome.QUESTION else StuckUntilRetry(code, reason)
 
@@ -323,8 +339,8 @@ def waits_for_person(status: TaskStatus) -> bool:
     )
 
 
-def find_last_return(task: BoardTask) -> TaskReturnReason | AnsweredReturn | None:
-    """Return why an open or stuck task last came back, or None if it is new."""
+def find_last_return_reason(task: BoardTask) -> TaskReturnReason | AnsweredReturn | None:
+    """Return why an open or stuck ``task`` was last returned to the board, or None if the task is new."""
     last = next((each for each in reversed(task.attempts or ()) if each.role == AttemptRole.WORK), None)
     if task.wait:
         return TaskReturnReason(task.wait.reason, task.wait.outcome, last.cause if last else None, task.wait.until_ms)
@@ -342,33 +358,37 @@ def find_last_return(task: BoardTask) -> TaskReturnReason | AnsweredReturn | Non
 def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkers | None) -> OpenStatus:
     task = board.tasks[name]
     after, council = task.list_blocking_dependencies(board.tasks), board.council
-    workers = workers and members.add_members(board, workers)
+    workers = workers and members.add_council_members_to_workers(board, workers)
     if not after:
-        if council and is_without_member(council, task):
-            return NoMatchingMember(" and ".join(council.roles_for(task)), find_seat_for(council, task))
+        if council and is_task_missing_member(council, task):
+            return NoMatchingMember(" and ".join(council.list_required_roles(task)), find_task_seat(council, task))
         if workers and task.labels and not workers.has_pool_with_labels(task.labels):
             return NoMatchingWorker(task.labels)
         if first := scheduler.find_task_to_redo_first(board, name, workers):
             return WaitingForConflictingTask(first)
         if workers and not council and (kinds := workers.list_preferred_kinds(task)):
-            return LeftToOtherAgentKinds(kinds, find_last_return(task))
+            return LeftToOtherAgentKinds(kinds, find_last_return_reason(task))
     if task.wait and task.wait.outcome == AttemptOutcome.BLOCKED:
         merges = task.wait.until_merges - scheduler.count_finished_tasks(board)
         if after or merges > 0:
             return BlockedAfterGivingUp(task.wait.reason, after, merges)
     if after:
         return WaitingForDependencies(after)
-    obstacle = council and council.find_obstacle(name, task)
-    return WaitingForCycle(obstacle, find_last_return(task)) if obstacle else ReadyToClaim(find_last_return(task))
+    obstacle = council and council.find_claim_obstacle(name, task)
+    return (
+        WaitingForCycle(obstacle, find_last_return_reason(task))
+        if obstacle
+        else ReadyToClaim(find_last_return_reason(task))
+    )
 
 
 def _derive_submitted_status(
     task: BoardTask, rules: TaskRules, council: BoardCouncil | None
-) -> PlanProposed | InReview | Approved:
+) -> PlanProposed | InReview | ApprovedByCouncil:
     if task.goal and task.goal.proposal:
         return PlanProposed(task.goal.proposal)
-    if council and council.is_approved(task, rules):
-        return Approved()
+    if council and council.is_submission_approved(task, rules):
+        return ApprovedByCouncil()
     latest: dict[str, Attempt] = {}
     for each in task.attempts or ():
         if (each.role, each.number) == (AttemptRole.REVIEW, task.claims) and each.owner not in task.verdicts:
@@ -379,15 +399,21 @@ def _derive_submitted_status(
     needs_person = scheduler.needs_a_person(task, rules, council)
     lacks_reviewers = council is not None and council.lacks_reviewers(task, rules)
     return InReview(
-        task.holds or (), undecided, spent, needs_person, explain_awaited_push(task), task.is_withheld, lacks_reviewers
+        task.holds or (),
+        undecided,
+        spent,
+        needs_person,
+        explain_awaited_push(task),
+        task.is_push_withheld,
+        lacks_reviewers,
     )
 
 
 def _derive_accepted_status(name: str, board: BoardSnapshot, running: RunningCheck | None) -> AcceptedStatus:
     """Derive the status of an accepted task.
 
-    A delay takes precedence over a running check: a merger clears the delay before it checks, so the check's merger
-    must have ended since.
+    A recorded delay takes precedence over the ``running`` check. A merger clears the delay before it starts a check, so
+    if both exist, the merger that started the check has ended.
     """
     task = board.tasks[name]
     if task.goal and task.goal.added:

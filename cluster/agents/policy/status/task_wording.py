@@ -1,7 +1,7 @@
-"""Puts the status of a task into words: why it waits, what a person can do, and how its attempts have ended.
+"""Puts the status of a task into words: why the task waits, what a person can do, and how its attempts have ended.
 
-Titles, reasons, questions and agents' names come from others. Each becomes one line of plain text here, so that it
-cannot pass for a line of ours. The terminal and the page's views share this wording.
+Titles, reasons, questions and agents' names are untrusted text. Each is reduced to one line of plain text here, so that
+it cannot pass for a line that SWOOSH wrote. The terminal and the web page share this wording.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from cluster.agents.policy.status.result import format_submission_evidence
 from cluster.agents.policy.status.task_status import (
     AgentWorking,
     AnsweredReturn,
-    Approved,
+    ApprovedByCouncil,
     AwaitingForgeMerge,
     BeingChecked,
     BlockedAfterGivingUp,
@@ -60,7 +60,7 @@ from cluster.agents.policy.text import (
     to_short_line,
 )
 from swoosh import budgets, limits
-from swoosh.board_council import Obstacle
+from swoosh.board_council import ClaimObstacle
 from swoosh.client.check_status import MergedCheckStatus
 from swoosh.hlc import duration_text, format_timestamp
 from swoosh.state import (
@@ -85,7 +85,7 @@ if TYPE_CHECKING:
     from swoosh.client.tasks import BoardSnapshot
 
 LISTED_NEW_TASKS_MAX = 10
-"""If there are more new tasks than this, only their number is reported."""
+"""If more tasks than this are added to the board at once, only their number is reported instead of each task."""
 _LABEL_BY_ATTEMPT_CAUSE: Mapping[str, str] = {
     AttemptCause.LOGIN: "not logged in",
     AttemptCause.LIMIT: "rate or usage limit",
@@ -104,12 +104,15 @@ _LABEL_BY_WAIT_CAUSE: Mapping[str, str] = {
     WaitCause.DECLINED: "declined",
     WaitCause.NO_PROGRESS: "making no progress",
 }
-_OBSTACLES: Mapping[Obstacle, str] = {
-    Obstacle.ROLE: "waits for the election of the council",
-    Obstacle.RECOVERY: "waits for a majority of the council to be present",
-    Obstacle.WINDOW: "waits for the work window",
+_WAIT_PHRASE_BY_OBSTACLE: Mapping[ClaimObstacle, str] = {
+    ClaimObstacle.ROLE: "waits for the election of the council",
+    ClaimObstacle.RECOVERY: "waits for a majority of the council to be present",
+    ClaimObstacle.WINDOW: "waits for the work window",
 }
-"""Every other obstacle ends with the next plan."""
+"""Maps the obstacles in a council's cycle to phrases that say what a task waits for.
+
+For any obstacle that is not listed, the task waits for the council's next plan.
+"""
 
 # --- why a task waits -------------------------------------------------------------------------------------------------
 
@@ -117,7 +120,11 @@ _OBSTACLES: Mapping[Obstacle, str] = {
 def explain_task_wait(
     name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkers | None = None
 ) -> str | None:
-    """Return ``explain_status_wait`` for a task. The arguments are those of ``derive_task_status``."""
+    """Say in one line why the task ``name`` waits.
+
+    Return None if the task is making progress, is finished, or only waits for its turn. ``running`` and ``workers`` are
+    passed to ``derive_task_status``.
+    """
     return explain_status_wait(derive_task_status(name, board, running, workers))
 
 
@@ -143,10 +150,10 @@ def explain_status_wait(status: TaskStatus) -> str | None:
         case NoMatchingMember():
             return describe_missing_member(status)
         case WaitingForCycle(obstacle, last):
-            return _OBSTACLES.get(obstacle, "waits for the next plan") + (
+            return _WAIT_PHRASE_BY_OBSTACLE.get(obstacle, "waits for the next plan") + (
                 f"; {describe_last_return(last)}" if last else ""
             )
-        case Approved():
+        case ApprovedByCouncil():
             return "approved, and waits for REVERB"
         case WaitingForConflictingTask(first):
             return f"redone after {first}, which conflicts in the same files"
@@ -177,7 +184,7 @@ def explain_status_wait(status: TaskStatus) -> str | None:
 
 
 def describe_last_return(last: TaskReturnReason | AnsweredReturn | None) -> str:
-    """Describe why an open or stuck task last came back."""
+    """Describe why an agent, a reviewer or the merger last returned a task to the board."""
     if last is None:
         return "no reason was given"
     if isinstance(last, AnsweredReturn):
@@ -187,21 +194,21 @@ def describe_last_return(last: TaskReturnReason | AnsweredReturn | None) -> str:
 
 
 def get_stuck_label(code: str) -> str:
-    """Return a short label for the code of a stuck task."""
+    """Return a short label, such as "over budget", for the ``WaitCause`` code of a stuck task."""
     return _LABEL_BY_WAIT_CAUSE.get(code, "stuck")
 
 
 def explain_stuck_status(status: OutOfTries | StuckUntilRetry) -> str:
-    """Say why a task waits for a retry, as a phrase that follows "it"."""
+    """Say why a task waits for a person to retry it, as a phrase without a subject, such as "failed 3 times: ..."."""
     if isinstance(status, OutOfTries):
         return f"failed {format_repeat_count(status.failures)}: {describe_last_return(status.last)}"
     return f"{'was' if status.code in (WaitCause.STOPPED, WaitCause.DECLINED) else 'is'} {explain_status_wait(status)}"
 
 
 def explain_standstill(board: BoardSnapshot, usage: ProjectUsage, now_ms: int) -> str | None:
-    """Say why no agent may begin any task now: a person has paused them, or today's budget is spent.
+    """Say why no agent may begin any task now: a person has paused the agents, or today's budget is spent.
 
-    Return None if they may work.
+    Return None if the agents may work.
     """
     if board.rules.paused:
         return describe_agent_pause(board.rules.paused)
@@ -226,17 +233,17 @@ def describe_unread_messages(task: BoardTask) -> str | None:
 
 
 def get_request_verb(request: AgentInputRequest) -> str:
-    """Return "asks" or "asks for permission", to follow the name of a running agent."""
+    """Return the verb that describes a running agent's ``request``: "asks for permission" or just "asks"."""
     return "asks for permission" if request.kind == RequestKind.PERMISSION else "asks"
 
 
 def describe_missing_worker(labels: Sequence[str]) -> str:
-    """Say that no present agent has these labels."""
+    """Format the message that no present agent has all of ``labels``."""
     return f"no agent that is present has {format_label_phrase(labels)}"
 
 
 def describe_missing_member(status: NoMatchingMember) -> str:
-    """Say why tasks for this role do not begin."""
+    """Say why no council member can take a task that needs the role in ``status``."""
     role = to_one_line(status.role)
     if status.seat is None:
         return f"it is for the role {role}, which no member of the council can have"
@@ -245,7 +252,10 @@ def describe_missing_member(status: NoMatchingMember) -> str:
 
 
 def explain_missing_verdict(status: InReview) -> Iterator[str]:
-    """Yield the reasons why agents have given no verdict, other than that none has reached the submission yet."""
+    """Yield the reasons why agents have given no verdict on a submission.
+
+    Yield nothing if the submission only waits for a free reviewer.
+    """
     yield from filter(None, [status.unpushed])
     yield from map(_explain_undecided_review, status.undecided[-1:])
     if status.budget_spent:
@@ -403,7 +413,7 @@ def format_task_details(
 
 
 def _format_wait_details(status: TaskStatus) -> Iterator[str]:
-    """Yield the reason why a task waits, like ``explain_status_wait``, but with the full text that a person must
+    """Yield lines that say why a task waits, including the full text of any question or hold that a person must
     read in order to act.
     """
     match status:

@@ -1,9 +1,7 @@
-"""Formats usage and budgets for people, and parses the budgets that they write.
+"""Formats the agents' token usage, costs and budgets for people, and parses the budgets that people write.
 
-The terminal and the page share this wording.
-
-A figure that no agent has reported is unknown, never zero. A sum to which some attempts have reported nothing is a
-lower bound, and reads "at least".
+The terminal and the web page share this wording. A figure that no agent has reported is shown as unknown, never as
+zero. A sum that lacks the reports of some attempts is a lower bound, and is shown with "at least".
 """
 
 from __future__ import annotations
@@ -30,7 +28,10 @@ _THOUSANDS_SEPARATOR_PATTERN = re.compile(r"(?<=\d),(?=\d{3}(?![\d.]* ?[kmb])(?!
 _NO_USAGE_TEXT = "none"
 _MULTIPLIER_BY_SUFFIX = {"": 1, "k": 10**3, "m": 10**6, "b": 10**9}
 _UNITLESS_TOKENS_MIN = 1_000
-"""A smaller number without a unit was probably meant as money."""
+"""A budget without a unit counts as tokens only if it is at least this large.
+
+A smaller number was probably meant as money, and is refused.
+"""
 
 # --- usage ------------------------------------------------------------------------------------------------------------
 
@@ -61,9 +62,9 @@ class UsageSummary(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def summarize_usage(total: UsageTotal, running: Iterable[BoardTask] = ()) -> UsageSummary:
-    """Summarize a total in figures and words.
+    """Summarize the tokens and cost in ``total`` in figures and words.
 
-    The total must already include what the ``running`` tasks have reported so far.
+    ``total`` must already include what the ``running`` tasks have reported so far.
     """
     usage, so_far = total.usage, [task.so_far or Usage() for task in running if task.state == TaskState.CLAIMED]
     without_tokens = total.without_tokens + sum(each.tokens is None for each in so_far)
@@ -101,7 +102,10 @@ def summarize_task_usage(task: BoardTask) -> UsageSummary:
 
 
 def get_task_usage_total(task: BoardTask) -> UsageTotal:
-    """Return the task's total usage, on which ``summarize_task_usage`` is based."""
+    """Return the total usage of all attempts and reviews of ``task``.
+
+    Attempts that left no record count as having unknown usage.
+    """
     unrecorded = task.claims - (task.state == TaskState.CLAIMED)  # before statechart 5, attempts left no record
     return task.used or UsageTotal(Usage(), unrecorded, 0, unrecorded, unrecorded)
 
@@ -150,9 +154,9 @@ class BudgetUse(msgspec.Struct, frozen=True, kw_only=True):
 def compute_budget_use(
     budget: Budget | UnsetType, total: UsageTotal, running: Iterable[BoardTask] = ()
 ) -> BudgetUse | None:
-    """Compute how much of a budget a total uses up.
+    """Compute how much of ``budget`` the usage in ``total`` has consumed. Return None if no budget is set.
 
-    The arguments work as in ``summarize_usage``. Return None if there is no budget.
+    ``total`` must already include what the ``running`` tasks have reported so far.
     """
     if not budget:
         return None
@@ -179,13 +183,13 @@ def compute_budget_use(
 
 
 def compute_task_budget_use(budget: Budget | UnsetType, task: BoardTask) -> BudgetUse | None:
-    """Compute how much of its budget a task has used since a person last gave it a new one."""
+    """Compute how much of the per-task ``budget`` the ``task`` has used since a person last renewed its budget."""
     total = msgspec.structs.replace(task.used or UsageTotal(), usage=budgets.get_usage_against_budget(task))
     return compute_budget_use(budget, total, [task])
 
 
 def _warn_of_unreported_usage(budget: Budget, total: UsageTotal) -> str | None:
-    """Return a warning if ended attempts have not reported the figure that the budget limits.
+    """Return a warning if finished attempts have not reported the tokens or cost that ``budget`` limits, or else None.
 
     Running attempts are ignored, since they may still report.
     """
@@ -197,7 +201,7 @@ def _warn_of_unreported_usage(budget: Budget, total: UsageTotal) -> str | None:
 
 
 def format_budget_limit(budget: Budget | UnsetType) -> str:
-    """Format a budget for people, such as ``$5.00 or 2M tokens``, or ``none`` if there is none."""
+    """Format ``budget`` for people, such as ``$5.00 or 2M tokens``. Return ``none`` if it sets no limit."""
     limit = budget or Budget()
     money = budgets.format_dollars(limit.cost_micros) if limit.cost_micros else None
     tokens = f"{format_token_count(limit.tokens)} tokens" if limit.tokens else None

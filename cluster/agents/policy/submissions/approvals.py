@@ -1,7 +1,8 @@
-"""Distinguishes real reviews from the approval that `swoosh up` gives when the user has lowered the number of
-approvals.
+"""Distinguishes real reviews from the automatic approval that `swoosh up` gives when the user has lowered the required
+number of approvals.
 
-A verdict's signature and its receipt have only the hash of its reason. So that hash serves as the reason code.
+A verdict's signature and its receipt contain only the hash of the verdict's reason. So the automatic approval is
+recognized by that hash.
 """
 
 from __future__ import annotations
@@ -14,7 +15,10 @@ APPROVALS_LOWERED_REASON_HASH = "sha256-aa6b3d7f92227ae58b4b89bf0254d190101a1711
 
 
 def get_real_review_verdicts(task: BoardTask) -> dict[str, Verdict]:
-    """Return the verdicts of those who have actually looked at the submission, keyed by principal."""
+    """Return the verdicts on the task's submission that come from real reviews, keyed by principal.
+
+    Leave out the automatic approvals that `swoosh up` gives after the required number of approvals was lowered.
+    """
     return {
         who: each
         for who, each in task.verdicts.items()

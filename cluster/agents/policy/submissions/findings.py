@@ -87,7 +87,10 @@ _LABEL_BY_RUN_OUTCOME: Mapping[str, str] = {
 
 
 def build_finding(kind: FindingKind, subjects: Iterable[str] = ()) -> Finding:
-    """Build a finding that the board accepts. It keeps only the first subjects, cleaned and shortened."""
+    """Build a finding of the given ``kind`` about ``subjects``, such as files or tests.
+
+    Keep only the first few subjects, sanitized and shortened, so that the board accepts the finding.
+    """
     distinct = [each for each in dict.fromkeys(subjects) if each.strip()]
     first = distinct[: limits.FINDING_SUBJECTS_MAX]
     kept = tuple(filter(None, (to_short_line(sanitize_text(each), limits.FINDING_SUBJECT_CHARS_MAX) for each in first)))
@@ -95,7 +98,7 @@ def build_finding(kind: FindingKind, subjects: Iterable[str] = ()) -> Finding:
 
 
 def build_finding_if_any(kind: FindingKind, subjects: Iterable[str]) -> Iterator[Finding]:
-    """Yield a finding of this kind if there are any subjects."""
+    """Yield one finding of the given ``kind`` about ``subjects``, or nothing if ``subjects`` is empty."""
     if found := list(subjects):
         yield build_finding(kind, found)
 
@@ -111,22 +114,22 @@ def sort_findings_by_weight(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def rank_by_findings(findings: Iterable[Finding]) -> tuple[int, ...]:
-    """Return a key for sorting tasks by their findings, the largest first.
+    """Return a sort key for a task with these ``findings``. A task with more important findings gets a larger key.
 
-    No number of minor findings outweighs a more important one.
+    No number of minor findings outweighs a more important finding.
     """
     return tuple(map(get_finding_weight, sort_findings_by_weight(findings)))
 
 
 def get_finding_headline(found: Finding) -> str:
-    """Return the description of a finding without its subjects."""
+    """Return the phrase that describes a finding's kind, without the files or tests that the finding is about."""
     return _get_finding_description(found).headline
 
 
 def format_finding(found: Finding, most: int = limits.FINDING_SUBJECTS_MAX) -> str:
-    """Format a finding on one line, with at most ``most`` of its subjects.
+    """Format a finding on one line, with at most ``most`` of the files or tests that it is about.
 
-    The subjects are text that an agent has chosen.
+    The names of those files and tests are untrusted, since an agent has chosen them.
     """
     shown = [to_one_line(each) for each in found.subjects[:most]]
     if not shown:
@@ -136,23 +139,30 @@ def format_finding(found: Finding, most: int = limits.FINDING_SUBJECTS_MAX) -> s
 
 
 def list_nonredundant_remarks(task: BoardTask) -> list[str]:
-    """List the remarks on a submission, without those that its findings and runs already express better."""
+    """List the submission gate's remarks on the task's submission, except for remarks that repeat the task's
+    findings or test runs.
+    """
     repeated = (DELETES_TEST_FILES, REMOVES_TESTS, CHANGES_CHECK) if task.findings or task.runs else ()
     return [each for each in task.remarks or () if not each.startswith(repeated)]
 
 
 def get_evidence_run(runs: Sequence[EvidenceRun], kind: RunKind) -> EvidenceRun:
-    """Return the run of this kind. If none is recorded, return one with the outcome ``not_run``."""
+    """Return the test run of the given ``kind`` from ``runs``.
+
+    If there is no such run, return a placeholder with the outcome ``not_run``.
+    """
     return next((each for each in runs if each.kind == kind), EvidenceRun(kind.value, RunOutcome.NOT_RUN.value))
 
 
 def get_passing_test_counts(runs: Sequence[EvidenceRun]) -> tuple[int | None, int | None]:
-    """Return how many tests passed on the base and on the submission. None means unknown."""
+    """Return how many tests passed on the base commit and on the submission. A count is None if it is unknown."""
     return get_evidence_run(runs, RunKind.BASE).tests_passed, get_evidence_run(runs, RunKind.SUBMISSION).tests_passed
 
 
 def format_evidence_run(run: EvidenceRun) -> str:
-    """Format one run and its result, such as ``the check after the work: passed (12 tests pass)``."""
+    """Format one test run of a submission and its result, such as ``the check after the work: passed (12 tests
+    pass)``.
+    """
     description = (
         f"{_LABEL_BY_RUN_KIND.get(run.kind) or _format_name_as_words(run.kind)}: "
         f"{_LABEL_BY_RUN_OUTCOME.get(run.outcome) or _format_name_as_words(run.outcome)}"
@@ -163,8 +173,9 @@ def format_evidence_run(run: EvidenceRun) -> str:
 
 
 def format_evidence_runs(runs: Sequence[EvidenceRun]) -> list[str]:
-    """Format a line for each run that was needed. The check of the submission always gets one, even if it was not
-    run.
+    """Format one line for each of a submission's test ``runs``, skipping runs that were not needed.
+
+    Always include a line for the check on the submission itself, even if that check was not run.
     """
     own = get_evidence_run(runs, RunKind.SUBMISSION)
     needed = [each for each in runs if each.outcome != RunOutcome.NOT_NEEDED]
@@ -190,7 +201,9 @@ class SubmissionEvidence:
 
     @property
     def holds(self) -> tuple[str, ...]:
-        """These reasons say why only a person may approve the work: once merged, it would weaken the check for
-        every later task.
+        """These are the reasons why only a person may approve the submission, namely its findings that it weakens the
+        check.
+
+        Once merged, such a submission would weaken the check for every later task.
         """
         return tuple(format_finding(each) for each in self.findings if each.kind == FindingKind.CHECK_WEAKENED)

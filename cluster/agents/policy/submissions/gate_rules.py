@@ -28,7 +28,7 @@ from cluster.agents.policy.paths import build_exact_path_pattern, matches_path_p
 from cluster.agents.policy.submissions.findings import CHANGES_CHECK, DELETES_TEST_FILES, REMOVES_TESTS
 from cluster.agents.policy.text import format_name_list, get_secret_scanner, sanitize_text, to_one_line, to_short_line
 from swoosh import limits
-from swoosh.regions.board.submissions import NOTES_MAX
+from swoosh.regions.board.submissions import SUBMISSION_NOTES_MAX
 from swoosh.text import replace_unprintable
 
 LARGE_FILE_BYTES = 10_000_000
@@ -51,9 +51,9 @@ CI_FILE_PATTERNS = (
 )
 
 _CONFLICT_MARKER_PATTERN = re.compile(r"^(<{3,}|>{3,}) \S.*", re.MULTILINE)
-"""This matches the first or last line of a conflict.
+"""Matches the first or last marker line of a git merge conflict.
 
-Git always adds a label, which the underline of a heading does not have.
+Git always adds a label after the marker, which tells it apart from the underline of a heading.
 """
 _TEST_DEFINITION_PATTERN = re.compile(
     r"^[ \t]*+(?:(?:async )?def test|func Test|(?:it|test)[( ] ?[\"'`]|#\[(?:\w+::)?test\b|@Test\b)", re.MULTILINE
@@ -91,9 +91,9 @@ class SuspectedSecret:
 
 @dataclass(frozen=True, slots=True)
 class ChangedLinesScan:
-    """Holds the facts about a file's changed lines that the rules need.
+    """Holds the facts about a file's changed lines that the submission gate's rules need.
 
-    ``scan`` builds it, and ``+`` joins the parts of a long diff.
+    The function ``scan`` builds an instance, and ``+`` combines the results for the parts of a long diff.
 
     Attributes:
         markers: It counts the net additions of each line that looks like a conflict marker.
@@ -150,10 +150,10 @@ class FileChange:
 
 @dataclass(frozen=True, slots=True)
 class GateContext:
-    """Holds the facts about the project that the gate's rules need besides the changes.
+    """Holds the facts about the project that the submission gate's rules need besides the changed files.
 
     Attributes:
-        ignored: It lists the user's ignored files, and folders with a final slash. Those near a changed path suffice.
+        ignored: It lists the user's ignored files near the changed paths. Folders end with a slash.
         submodules: The submission's .gitmodules names these paths.
         known_secrets: The base commit already has these values in some file.
         hook_files: These patterns match the files that make up the commit hooks.
@@ -170,9 +170,10 @@ class GateContext:
 
 @dataclass(frozen=True, slots=True)
 class GateInspection:
-    """Holds the gate's refusals, holds and remarks as cleaned sentences.
+    """Holds what the submission gate has found in an agent's work, as sanitized sentences.
 
-    See ``Submission`` and ``GateRefusal`` for their use.
+    ``refusals`` prevent the submission, ``holds`` require a person's approval, and ``remarks`` inform the reviewer. See
+    ``Submission`` and ``GateRefusal`` for their use.
     """
 
     refusals: tuple[str, ...] = ()
@@ -189,7 +190,9 @@ NO_COMMON_HISTORY_REFUSAL = (
 
 
 def apply_gate_rules(changes: Sequence[FileChange], project: GateContext) -> GateInspection:
-    """Apply all rules to the difference between two commits."""
+    """Apply all rules of the submission gate to an agent's ``changes``, and return the resulting refusals, holds
+    and remarks.
+    """
     if not changes:
         return GateInspection(refusals=(NOTHING_CHANGED_REFUSAL,))
     refusals, holds, remarks = (
@@ -201,8 +204,8 @@ def apply_gate_rules(changes: Sequence[FileChange], project: GateContext) -> Gat
 def limit_board_notes(sentences: Iterable[str]) -> tuple[str, ...]:
     """Clean and truncate the sentences and limit their number, so that the board accepts them."""
     kept = [text for each in dict.fromkeys(sentences) if (text := sanitize_text(each)[: limits.TEXT_CHARS_MAX].strip())]
-    if len(kept) > NOTES_MAX:
-        kept[NOTES_MAX - 1 :] = [f"and {len(kept) - NOTES_MAX + 1} more"]
+    if len(kept) > SUBMISSION_NOTES_MAX:
+        kept[SUBMISSION_NOTES_MAX - 1 :] = [f"and {len(kept) - SUBMISSION_NOTES_MAX + 1} more"]
     return tuple(kept)
 
 
@@ -216,7 +219,9 @@ def _format_with_paths(paths: Iterable[str], sentence: str) -> Iterator[str]:
 
 
 def scan(added: str, removed: str = "") -> ChangedLinesScan:
-    """Scan the added and removed lines of a file for the facts that the rules need."""
+    """Scan the ``added`` and ``removed`` lines of a file for conflict markers, secrets, and added, removed or
+    skipped tests.
+    """
     markers = Counter(found[0].rstrip() for found in _CONFLICT_MARKER_PATTERN.finditer(added))
     markers.subtract(found[0].rstrip() for found in _CONFLICT_MARKER_PATTERN.finditer(removed))
     tests, skips = (
@@ -227,9 +232,10 @@ def scan(added: str, removed: str = "") -> ChangedLinesScan:
 
 
 def _find_likely_secrets(text: str) -> frozenset[SuspectedSecret]:
-    """Return the secrets that the scanner finds, without placeholders and code.
+    """Return the secrets that the secret scanner finds in ``text``, except for placeholders and values that look like
+    code.
 
-    The scanner alone is made for the log, and is stricter.
+    The scanner is tuned for the replicated log, and without this filter would be too strict for source files.
     """
     if get_secret_scanner().redact_text(text) == text:
         return frozenset()
@@ -245,9 +251,10 @@ def _find_likely_secrets(text: str) -> frozenset[SuspectedSecret]:
 
 
 def _is_made_of_words(value: str) -> bool:
-    """Return whether a value reads like ``settings.oauth2_access_token``.
+    """Return whether ``value`` reads like code, such as ``settings.oauth2_access_token``, rather than like a random
+    secret.
 
-    In a random value, case and digits alternate often.
+    In a random value, upper case, lower case and digits alternate often.
     """
     words = re.findall(r"[A-Z]?[a-z]+|[A-Z]+|\d+", value)
     return sum(map(len, words)) >= 3.5 * len(words) and not re.search(r"(?i)[0-9a-f]{12}", value)
@@ -286,9 +293,10 @@ def _find_refusals(changes: Sequence[FileChange], project: GateContext) -> Itera
 
 
 def _does_link_escape(path: str, link: str) -> bool:
-    """Return whether a symbolic link leads out of the checkout, or into its git folder.
+    """Return whether the symbolic link at ``path``, whose target is ``link``, leads out of the checkout or into its
+    .git folder.
 
-    ``name/..`` counts too, because its target depends on whether ``name`` is a link.
+    A target that contains ``name/..`` counts too, because where it leads depends on whether ``name`` is a link.
     """
     parts = [part for part in link.split("/") if part not in ("", ".")]
     ups = parts.count("..")
@@ -296,7 +304,10 @@ def _does_link_escape(path: str, link: str) -> bool:
 
 
 def _find_paths_overwriting_ignored(new: Sequence[FileChange], ignored: Collection[str]) -> Iterator[str]:
-    """Yield the new paths for which git would delete an ignored file or folder, which it does without asking."""
+    """Yield the ``new`` paths that would overwrite one of the user's ``ignored`` files or folders.
+
+    Git overwrites ignored files without asking.
+    """
     files = {path for path in ignored if not path.endswith("/")}
     taken = files.union(*map(list_parent_folders, ignored))
     return (each.path for each in new if each.path in taken or not files.isdisjoint(list_parent_folders(each.path)))
@@ -320,7 +331,7 @@ def _find_holds(changes: Sequence[FileChange], project: GateContext) -> Iterator
         "it changes protected paths: {}",
     )
     yield from _format_with_paths(
-        (f"{each.path} ({each.size / 1e6:.0f} MB)" for each in changes if is_very_large(each)),
+        (f"{each.path} ({each.size / 1e6:.0f} MB)" for each in changes if adds_very_large_file(each)),
         "it adds very large files, which would stay in the history for ever: {}",
     )
     for each in changes:
@@ -328,8 +339,10 @@ def _find_holds(changes: Sequence[FileChange], project: GateContext) -> Iterator
             yield f"it adds what looks like a secret ({', '.join(sorted(rules))}) to {to_short_line(each.path)}"
 
 
-def is_very_large(change: FileChange) -> bool:
-    """Return whether a file exceeds the size limit. A file that was about as large before does not count."""
+def adds_very_large_file(change: FileChange) -> bool:
+    """Return whether ``change`` makes a file larger than ``LARGE_FILE_BYTES`` and more than twice as large as it
+    was before.
+    """
     return change.size > max(LARGE_FILE_BYTES, 2 * change.old_size)
 
 
@@ -373,7 +386,9 @@ def _changes_check_settings(change: FileChange, scripts: Collection[str]) -> boo
 
 
 def needs_file_content(path: str) -> bool:
-    """Return whether the rules or the findings compare the content of this file."""
+    """Return whether the submission gate needs the old and new content of the file at ``path``, to compare its test
+    settings or dependencies.
+    """
     return is_multi_purpose_file(path) or matches_path_patterns((*MANIFEST_FILE_PATTERNS, "tox.ini", "tox.toml"), path)
 
 
@@ -381,21 +396,27 @@ def needs_file_content(path: str) -> bool:
 
 
 def build_hook_file_patterns(*paths: str) -> tuple[str, ...]:
-    """Return patterns for the files of the common hook managers, and for these files and folders."""
+    """Return path patterns that match the files of the common git hook managers, and the additional files and
+    folders in ``paths``.
+    """
     return (*HOOK_FILE_PATTERNS, *map(build_exact_path_pattern, paths))
 
 
 def is_acceptable_commit_message(message: str, task: str) -> bool:
-    """Return whether an agent's commit message may enter the target's history.
+    """Return whether an agent's commit ``message`` may enter the history of the target branch.
 
-    It must not contain control characters, a secret, or a trailer that only SWOOSH writes, such as that of a snapshot.
+    The message must not contain control characters, a secret, or a trailer that only SWOOSH writes, such as the trailer
+    of a snapshot commit.
     """
     forged = any(line.strip() != f"Task: {task}" for line in _SWOOSH_TRAILER_PATTERN.findall(message))
     return not forged and replace_unprintable(message) == message and not _find_likely_secrets(message)
 
 
 def build_gate_commit_message(title: str, task: str, body: str = "") -> str:
-    """Build the message of a commit that the gate makes. The title stays on one line, and cannot pass for a trailer."""
+    """Build the message of the commit that the submission gate makes from an agent's work.
+
+    ``title`` becomes a one-line subject that cannot be mistaken for a trailer.
+    """
     subject = sanitize_for_forge(sanitize_text(to_one_line(title)))
     if not subject or _SWOOSH_TRAILER_PATTERN.match(subject):
         subject = f"Task {task} {subject}".strip()

@@ -1,7 +1,7 @@
-"""Finds the differences between a submission and the one that was approved before it.
+"""Finds the differences between a task's submission and its previously approved submission.
 
-The two begin at different commits of the target. So their diffs are compared, hunk by hunk and without line numbers,
-and the work that others have merged in between does not appear as a difference.
+The two submissions begin at different commits of the target branch. So their diffs are compared, hunk by hunk and
+without line numbers, and the work that others have merged in between does not appear as a difference.
 """
 
 from __future__ import annotations
@@ -17,7 +17,9 @@ from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import AttemptOutcome, AttemptRole, BoardTask
 
 DIFF_CHARS_MAX = 500_000
-"""A longer diff may have been cut off, and is not compared."""
+"""Two submissions are not compared if either diff has more characters than this, since such a diff may have been
+cut off.
+"""
 _FILE_START_PATTERN = re.compile(r"^(?=diff --git )", re.MULTILINE)
 _HUNK_START_PATTERN = re.compile(r"^(?=@@ )", re.MULTILINE)
 _INDEX_LINE_PATTERN = re.compile(r"^(?:index|similarity index) .*\n", re.MULTILINE)
@@ -25,8 +27,10 @@ _HUNK_LINE_NUMBERS_PATTERN = re.compile(r"\A@@ [^@]*")
 
 
 class Interdiff(NamedTuple):
-    """Holds the hunks that only the ``approved`` diff has, and those that only the ``present`` one has, each as a
-    patch.
+    """Holds the differences between two submissions of a task as two patches.
+
+    ``approved`` has the hunks that only the previously approved submission has, and ``present`` has the hunks that only
+    the current submission has.
     """
 
     approved: str
@@ -43,8 +47,8 @@ class _Hunk(NamedTuple):
 
 
 def find_previously_approved_commit(task: BoardTask) -> str | None:
-    """Return the last submission that was reviewed before the current one, if it was approved but could not be
-    merged.
+    """Return the commit of the task's previous reviewed submission if that submission was approved but could not be
+    merged. Otherwise return None.
     """
     earlier = [each for each in task.past_verdicts or () if each.attempt < task.claims]
     if not earlier or earlier[-1].verdict != APPROVE or not is_commit(earlier[-1].commit):
@@ -55,7 +59,10 @@ def find_previously_approved_commit(task: BoardTask) -> str | None:
 
 
 def compute_interdiff(approved: str, present: str) -> Interdiff | None:
-    """Compare two git diffs. Return None if one of them is too long."""
+    """Compare the git diffs of a previously ``approved`` submission and of the ``present`` submission, hunk by hunk.
+
+    Return None if either diff is too long to compare.
+    """
     if max(len(approved), len(present)) > DIFF_CHARS_MAX:
         return None
     old, new = list(_split_into_hunks(approved)), list(_split_into_hunks(present))
@@ -63,9 +70,10 @@ def compute_interdiff(approved: str, present: str) -> Interdiff | None:
 
 
 def _split_into_hunks(diff: str) -> Iterator[_Hunk]:
-    """Yield the hunks of a diff.
+    """Yield the hunks of a git ``diff``.
 
-    A file without lines, such as a binary one, is one hunk, and only its blob ids tell its versions apart.
+    A file without changed lines, such as a binary file, counts as one hunk. Its header keeps the blob ids, since only
+    they tell the file's versions apart.
     """
     for file in filter(None, _FILE_START_PATTERN.split(diff)):
         header, *hunks = _HUNK_START_PATTERN.split(file)

@@ -1,8 +1,8 @@
-"""Decides what may be pushed to the remote that machines share, and interprets the remote's refusals.
+"""Decides what may be pushed to the git remote that machines share, and interprets the remote's refusals.
 
 Everybody who can read the remote sees all that is pushed, and a forge runs a pushed CI file with the repository's
-secrets. Neither can be undone, so such work is withheld until an operator has decided. ``git/outgoing.py`` gathers the
-facts.
+secrets. Neither can be undone, so work with a secret or a protected CI file is withheld until an operator has decided.
+``git/outgoing.py`` gathers the facts.
 """
 
 from __future__ import annotations
@@ -17,7 +17,10 @@ from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, limit
 from cluster.agents.policy.text import format_path_list, sanitize_tail, sanitize_text, to_one_line, to_short_line
 
 ALL_PATHS_PATTERNS = ("*",)
-"""This treats every path as protected, for use where the project's rules are not available."""
+"""These patterns match every path.
+
+They serve as the protected paths of a push when the project's rules are not available.
+"""
 
 _CI_EXECUTED_FILE_PATTERNS = (
     *CI_FILE_PATTERNS,
@@ -32,7 +35,10 @@ _ACCESS_DENIED_PATTERN = re.compile(
     r"|error: 40[13]|authentication failed|not read (?:username|password)|repository not found",
     re.IGNORECASE,
 )
-"""This matches the messages of git, SSH and forges about a missing permission. Waiting does not help then."""
+"""Matches the error messages of git, SSH and forges about a missing permission.
+
+Retrying does not help with such an error.
+"""
 _REMOTE_REJECTED_PATTERN = re.compile(r"\[remote rejected\]")
 _REMOTE_BUSY_PATTERN = re.compile(r"cannot lock ref|failed to (?:lock|update ref)|internal server error", re.IGNORECASE)
 _NON_CONTENT_REJECTION_PATTERN = re.compile(
@@ -44,20 +50,21 @@ _NON_CONTENT_REJECTION_PATTERN = re.compile(
     r"|unpacker error|unable to (?:create temporary|migrate)|insufficient permission|quota|archived|read.only",
     re.IGNORECASE,
 )
-"""This matches rejections due to rules about branches, identities and tokens, or to the remote's own errors.
+"""Matches a remote's rejections of a push that are due to its rules about branches, identities and tokens, or to its
+own errors.
 
-No agent can fix these.
+An agent cannot fix such a rejection by changing its commits.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class PushScanOptions:
-    """Configures the scan that runs before a push.
+    """Configures the scan for secrets and protected CI files that runs before a push.
 
     Attributes:
-        protected: These are the project's protected paths. Accepted work needs none, since an operator has approved it.
-        cleared: These commits and their ancestors need no scan. They are the work's base, or were allowed by an
-            operator.
+        protected: These are the project's protected paths. They are left empty for work that is already accepted.
+        cleared: These commits and their ancestors need no scan, as they are the work's base or an operator allowed
+            them.
     """
 
     protected: Sequence[str] = ()
@@ -72,13 +79,19 @@ class RemoteFailureCause(Enum):
 
     AWAY = auto()
     ACCESS = auto()
-    """The remote refuses the token or the account, or a rule about branches applies. Only a person can change that."""
+    """The remote refuses the token or the account, or one of its branch rules forbids the push.
+
+    Only a person can fix the cause.
+    """
     CONTENT = auto()
     """The remote refuses the commits themselves, for example because of push protection or a limit on file size."""
 
 
 def classify_remote_failure(said: str) -> RemoteFailureCause:
-    """Classify git's error message. If a hook declines with an unknown message, assume that it refuses the content."""
+    """Classify ``said``, git's error message from a failed call to a remote.
+
+    If the remote's hook declines a push with an unknown message, assume that it refuses the content of the commits.
+    """
     declined = _REMOTE_REJECTED_PATTERN.search(said)
     if declined and _REMOTE_BUSY_PATTERN.search(said):
         return RemoteFailureCause.AWAY
@@ -93,8 +106,9 @@ def classify_remote_failure(said: str) -> RemoteFailureCause:
 
 
 def extract_remote_message(said: str) -> str:
-    """Extract the remote's own lines from git's error message, for the board. Return the whole message if it has
-    none.
+    """Extract the lines that the remote itself wrote from git's error message ``said``, to show them on the board.
+
+    If the remote wrote no lines, return the end of git's own message.
     """
     lines = [to_one_line(line) for line in sanitize_text(said).splitlines()]
     own = [found[1] for line in lines if (found := re.fullmatch(r"(?:git \S+: )?remote: (.*\w.*)", line))]
@@ -105,14 +119,18 @@ def extract_remote_message(said: str) -> str:
 
 
 def is_protected_ci_file(path: str, protected: Sequence[str]) -> bool:
-    """Return whether this is a protected CI file, so that a change to it is withheld from the remote."""
+    """Return whether ``path`` is a CI file that matches the ``protected`` patterns.
+
+    A change to such a file is not pushed without an operator's permission.
+    """
     return matches_path_patterns(_CI_EXECUTED_FILE_PATTERNS, path) and matches_path_patterns(protected, path)
 
 
 def format_withholding_reasons(secrets: Iterable[tuple[str, str]], ci_files: Iterable[str]) -> tuple[str, ...]:
-    """Format the reasons to withhold a push in the gate's wording.
+    """Format the reasons why a push is withheld, in the same wording as the submission gate's holds.
 
-    ``secrets`` holds pairs of a location and the rule that found a secret there.
+    ``secrets`` holds pairs of a location and the scanner's rule that found a secret there. ``ci_files`` are the changed
+    protected CI files.
     """
     rules: dict[str, set[str]] = {}
     for place, rule in secrets:

@@ -1,6 +1,6 @@
-"""Handles a submission that waits for its push.
+"""Handles a submission that is not pushed to the shared git remote yet.
 
-It says whether the push is due, how soon it is retried, and what people are told.
+This module says whether the push is due, how soon a refused push is retried, and what people are told about the wait.
 """
 
 from __future__ import annotations
@@ -9,22 +9,25 @@ from cluster.agents.policy.text import to_one_line
 from swoosh.state import BoardTask, PushCause
 
 UNPUSHED_REASON_CODE = "unpushed"
-"""This reason code marks accepted work that waits for its push."""
+"""This reason code marks an accepted task whose work is not pushed to the shared git remote yet."""
 RETRY_SECONDS, RETRY_SECONDS_MAX = 2.0, 60.0
 """The first and the longest delay after a refused push."""
 
 
 def is_push_due(task: BoardTask) -> bool:
     """Return whether the machine that has the task's submission should push it."""
-    return task.awaited_push is not None and not task.is_withheld
+    return task.awaited_push is not None and not task.is_push_withheld
 
 
 def explain_awaited_push(task: BoardTask) -> str | None:
-    """Say where the submission is, and why it is not on the remote. Return None unless it waits for its push."""
+    """Say on which machine the task's submission is, and why it is not on the git remote yet.
+
+    Return None if the submission does not wait for a push.
+    """
     if (push := task.awaited_push) is None:
         return None
     where = f"the work is only on {to_one_line(push.machine)}"
-    if task.is_withheld:
+    if task.is_push_withheld:
         return f"{where}, and is not pushed before you allow that or approve it"
     if push.cause == PushCause.WITHHELD:
         return f"{where}, and is pushed as soon as SWOOSH runs there"

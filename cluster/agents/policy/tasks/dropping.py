@@ -13,12 +13,15 @@ _UNSTARTED_STATES = (TaskState.OPEN, TaskState.STUCK)
 
 
 def list_direct_dependents(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
-    """List the open and stuck tasks that depend directly on this one."""
+    """List the open and stuck tasks that depend directly on the task ``name``."""
     return [other for other, task in tasks.items() if name in task.after and task.state in _UNSTARTED_STATES]
 
 
 def list_all_waiting_dependents(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
-    """List the tasks that this one holds up, directly or indirectly. Each comes after its dependencies."""
+    """List the open and stuck tasks that wait for the task ``name``, directly or indirectly.
+
+    Each task comes after its own dependencies.
+    """
     if name not in tasks or tasks[name].is_finished:
         return []
     unbegun = {other: task for other, task in tasks.items() if task.state in _UNSTARTED_STATES}

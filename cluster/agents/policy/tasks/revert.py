@@ -1,7 +1,7 @@
-"""Builds the id and text of the task that reverts a merged task, and the messages for the user about it.
+"""Builds the id and text of the task that reverts a merged task, and the messages for the user about the revert.
 
-Its ``source`` names the merge that it reverts. So a task that is merged a second time gets a second revert, and a task
-that merely has the same id is not mistaken for one.
+The ``source`` field of a revert task names the merge that it reverts. So a task that is merged a second time gets a
+second revert, and a task that merely has the id of a revert is not mistaken for a revert.
 """
 
 from __future__ import annotations
@@ -14,18 +14,20 @@ from swoosh.limits import TEXT_CHARS_MAX
 from swoosh.state import BoardTask, TaskState
 
 _ID_STEM_CHARS_MAX = 56
-"""This leaves room for a number within the 64 characters of an id."""
+"""The id of a revert task is cut to this many characters, which leaves room to append a number within the 64
+characters of an id.
+"""
 _LISTED_TASKS_MAX = 10
 _REVERT_REASON_PREFIX = "\n\nThe reason for the revert: "
 
 
 def build_revert_source(name: str, task: BoardTask) -> str:
-    """Build the ``source`` of the task that reverts the last merge of this one."""
-    return f"revert:{name}:{task.first_merge}"
+    """Build the ``source`` field that marks a task as the revert of the last merge of the task ``name``."""
+    return f"revert:{name}:{task.first_merge_commit}"
 
 
 def get_reverted_task_id(revert: BoardTask) -> str | None:
-    """Return the id of the task that this one reverts, or None if it is not a revert."""
+    """Return the id of the task that the task ``revert`` reverts, or None if ``revert`` is an ordinary task."""
     kind, _, rest = revert.source.partition(":")
     return rest.partition(":")[0] if kind == "revert" else None
 
@@ -36,21 +38,24 @@ def build_first_revert_id(name: str) -> str:
 
 
 def find_revert_id(name: str, tasks: Mapping[str, BoardTask]) -> str:
-    """Return the id of the task that reverts the last merge of ``name``. If there is none, return the first free id."""
+    """Return the id of the task that reverts the last merge of the task ``name``.
+
+    If no such task exists yet, return the id that a new revert task would get.
+    """
     stem, source = build_first_revert_id(name), build_revert_source(name, tasks[name])
     ids = (stem if number == 1 else f"{stem}-{number}" for number in count(1))
     return next(each for each in ids if each not in tasks or tasks[each].source == source)
 
 
 def format_revert_title(task: BoardTask) -> str:
-    """Format the title of the revert in the form that git gives to such a commit."""
+    """Format the title of the task that reverts ``task``, in git's form ``Revert "TITLE"``."""
     return f'Revert "{to_short_line(task.title)}"'
 
 
 def format_revert_instructions(name: str, task: BoardTask, changes: tuple[str, str] | None, reason: str) -> str:
-    """Format the instructions for an agent, in case the revert cannot be made without one.
+    """Format the text of a revert task, which instructs an agent in case the revert cannot be made automatically.
 
-    ``changes`` are the commits before and after the task's work, if they are known.
+    ``changes`` holds the commits before and after the reverted task's work, or None if they are unknown.
     """
     where = f"It was submitted as commit {task.commit}, and merged with {task.merged}."
     if changes:
@@ -62,7 +67,10 @@ def format_revert_instructions(name: str, task: BoardTask, changes: tuple[str, s
 
 
 def build_retry_reason(name: str, tasks: Mapping[str, BoardTask], reason: str) -> str:
-    """Return the user's ``reason`` to reopen a task. If its work was reverted, append the reason for the revert."""
+    """Return the ``reason`` that the user has given for retrying the task ``name``.
+
+    If the task's work was merged and then reverted, append that fact and the reason for the revert.
+    """
     revert = tasks.get(find_revert_id(name, tasks)) if name in tasks else None
     if revert is None or revert.state != TaskState.MERGED:
         return reason
@@ -73,7 +81,9 @@ def build_retry_reason(name: str, tasks: Mapping[str, BoardTask], reason: str) -
 
 
 def is_reverted(name: str, tasks: Mapping[str, BoardTask]) -> bool:
-    """Return whether a merged task was undone by a merged revert that was not reverted in turn."""
+    """Return whether the merged task ``name`` is currently undone, because a revert of it was merged and was not
+    itself reverted.
+    """
     reverted = False
     while (other := find_revert_id(name, tasks)) in tasks and tasks[other].state == TaskState.MERGED:
         if tasks[other].number <= tasks[name].number:  # anybody can write a source, so they may form a circle
@@ -99,9 +109,9 @@ def describe_revert_status(name: str, tasks: Mapping[str, BoardTask]) -> str | N
 
 
 def list_transitive_dependents(names: set[str], tasks: Mapping[str, BoardTask]) -> list[str]:
-    """List the other tasks that depend on one of these, directly or indirectly, in the order of the board.
+    """List the tasks that depend on any task in ``names``, directly or indirectly, in the order of the board.
 
-    Leave out dropped tasks.
+    Leave out dropped tasks, and the tasks in ``names`` themselves.
     """
     following: dict[str, list[str]] = {}
     for name, task in tasks.items():

@@ -13,8 +13,8 @@ ISSUE_URL_PATTERN = re.compile(
 
 
 def match_source_issue(task: BoardTask) -> re.Match[str] | None:
-    """Match the address of the issue that a task's merge closes.
+    """Parse the task's ``source`` as the URL of the issue that the task's merge closes.
 
-    Return None for a task that an agent has added, since an agent can name any source.
+    Return None if the source is no issue URL, or if an agent has added the task, since an agent can name any source.
     """
     return None if task.added_by else ISSUE_URL_PATTERN.fullmatch(task.source)

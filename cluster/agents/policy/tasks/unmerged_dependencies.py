@@ -1,7 +1,7 @@
-"""Finds the unmerged work on which a task builds, in projects where a forge merges.
+"""Finds the unmerged work on which a task builds, in projects that deliver their work as pull requests.
 
-An attempt begins on one start commit that contains the base branch and that work. This commit is never delivered: a
-task's own change consists of the commits after it.
+An attempt begins on a start commit that combines the base branch with that unmerged work. The start commit is never
+delivered: a task's own change consists of the commits after it.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ _DEPENDENCIES_TRAILER_PATTERN = re.compile(rf"^{DEPENDENCIES_TRAILER_KEY}: ", re
 LISTED_DEPENDENCIES_MAX = 10
 
 
-class DeliveredWork(NamedTuple):
-    """Identifies the commits in a task's pull request.
+class PullRequestCommitRange(NamedTuple):
+    """Identifies the commits from ``base`` to ``head`` in a task's pull request.
 
-    ``base`` is None if the log lacks it; the pull request then begins on the base branch.
+    ``base`` is None if the log does not record it. The pull request then begins on the base branch.
     """
 
     task: str
@@ -31,12 +31,11 @@ class DeliveredWork(NamedTuple):
 
 
 def list_unmerged_dependencies(name: str, tasks: Mapping[str, BoardTask]) -> tuple[Dependency, ...]:
-    """List the unfinished tasks on which this one depends, directly or indirectly.
+    """List the unfinished tasks on which the task ``name`` depends, directly or indirectly, each after its own
+    dependencies.
 
-    Each comes after its own dependencies.
-
-    No task waits for a dependency that it reaches only through a task that was dropped or needed no change. That
-    dependency's work still counts while it can be built on.
+    A task does not wait for a dependency that it reaches only through a task that was dropped or needed no change. Such
+    a dependency is still listed while its pull request is open and can be built on.
     """
     awaited, found = set(_walk_dependencies(name, tasks, lambda task: not task.is_finished)), []
     for other in _walk_dependencies(name, tasks, lambda task: task.state != TaskState.MERGED):
@@ -47,9 +46,9 @@ def list_unmerged_dependencies(name: str, tasks: Mapping[str, BoardTask]) -> tup
 
 
 def _walk_dependencies(name: str, tasks: Mapping[str, BoardTask], counts: Callable[[BoardTask], bool]) -> Iterator[str]:
-    """Yield the dependencies that satisfy ``counts`` and are reachable through such tasks.
+    """Yield the direct and indirect dependencies of the task ``name``, each after its own dependencies.
 
-    Each comes after its own dependencies.
+    Skip a dependency for which the predicate ``counts`` is false, and do not follow its dependencies.
     """
     seen, path = {name}, [(name, iter(tasks[name].after))]
     while path:
@@ -74,8 +73,10 @@ def has_closed_pull_request(task: BoardTask) -> bool:
 
 
 def may_share_merge_commit(task: BoardTask) -> bool:
-    """Return whether the commit that merged a task may contain other changes too, because pull requests were merged
-    out of order, or because its own was never merged. A merge by the queue is recognized by its check.
+    """Return whether the commit that merged ``task`` at the forge may also contain the changes of other tasks.
+
+    That happens if pull requests were merged out of order, or if the task's own pull request was never merged. A task
+    with recorded checks was merged by the merge queue instead, and gives False.
     """
     record = task.pull_request
     if not record or record.commit != task.commit or task.checks:
@@ -83,22 +84,27 @@ def may_share_merge_commit(task: BoardTask) -> bool:
     return record.state != PullState.MERGED or any(each.commit for each in get_recorded_dependencies(task))
 
 
-def get_delivered_work(name: str, task: BoardTask) -> DeliveredWork:
-    """Return the commits that SWOOSH last put into the task's pull request. The task must have one."""
+def get_delivered_work(name: str, task: BoardTask) -> PullRequestCommitRange:
+    """Return the range of commits that SWOOSH last pushed to the task's pull request.
+
+    The task must have a pull request.
+    """
     record = task.pull_request
     assert record, "it has been delivered"
-    return DeliveredWork(name, record.content.base if record.content else None, record.last_pushed_commit)
+    return PullRequestCommitRange(name, record.content.base if record.content else None, record.last_pushed_commit)
 
 
 def list_delivered_dependency_work(
     dependencies: Sequence[Dependency], tasks: Mapping[str, BoardTask]
-) -> tuple[DeliveredWork, ...]:
-    """List the work of those dependencies that are in an open pull request."""
+) -> tuple[PullRequestCommitRange, ...]:
+    """List the commit ranges of those ``dependencies`` that have an open pull request."""
     return tuple(get_delivered_work(each.task, tasks[each.task]) for each in dependencies if each.commit)
 
 
-def format_start_commit_message(work: Sequence[DeliveredWork]) -> str:
-    """Format the message of the start commit on which an attempt begins."""
+def format_start_commit_message(work: Sequence[PullRequestCommitRange]) -> str:
+    """Format the message of an attempt's start commit, which combines the base branch with the unmerged ``work`` of
+    the task's dependencies.
+    """
     names = [each.task for each in work]
     return (
         f"Unmerged work on {format_name_list(names, LISTED_DEPENDENCIES_MAX)}\n\n{DEPENDENCIES_TRAILER_KEY}: "
@@ -107,8 +113,9 @@ def format_start_commit_message(work: Sequence[DeliveredWork]) -> str:
 
 
 def is_start_commit(commit: HistoryCommit) -> bool:
-    """Return whether this is the start commit of an attempt.
+    """Return whether ``commit`` is an attempt's start commit, which holds the unmerged work of the task's dependencies.
 
-    An agent can write one too, but its content is then not delivered.
+    A start commit is recognized by its trailer. An agent can forge the trailer, but the content of that commit is then
+    not delivered.
     """
     return _DEPENDENCIES_TRAILER_PATTERN.search(commit.message) is not None

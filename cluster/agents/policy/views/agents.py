@@ -1,7 +1,7 @@
-"""Builds the page's list of a project's agents, with the current activity of each.
+"""Builds the web page's list of a project's agents, with the current activity of each.
 
-The board shows every agent that has claimed a task, on any machine. Idle, paused and reviewing agents are known
-individually only to the process that runs them. Those of other processes get one row for each pool.
+The board knows every agent that has claimed a task, on any machine. Idle, paused and reviewing agents are known
+individually only to the process that runs them. If another process runs them, they are shown as one row for each pool.
 """
 
 from __future__ import annotations
@@ -54,9 +54,9 @@ class AgentListRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_agent_rows(source: BoardViewSource, limit: int) -> tuple[list[AgentListRow], int]:
-    """Return the rows of the first agents by name, and the total number.
+    """Return the web page's rows for the first ``limit`` agents, sorted by name, and the total number of rows.
 
-    An agent with several claims gets one row for each.
+    An agent that has claimed several tasks gets one row for each task.
     """
     claims, local = source.get_tasks_in_state(TaskState.CLAIMED), {agent.name: agent for agent in source.agents}
     claimants = {task.agent for task in claims.values()}
@@ -93,9 +93,9 @@ def _build_claimant_row(name: str, task: BoardTask, local: LocalAgent | None, so
 
 
 def _build_remote_pool_rows(claimants: Iterable[str], source: BoardViewSource) -> Iterator[AgentListRow]:
-    """Yield one row for the agents without a claim in each pool of another process.
+    """Yield one row for each agent pool of another process, covering the pool's agents that have not claimed a task.
 
-    The names in one pool differ only in their number.
+    ``claimants`` are matched to their pools by name, since the names in one pool differ only in their number.
     """
     busy = Counter(map(_strip_agent_number, claimants))
     for role, word in ((AttemptRole.WORK, "worker"), (AttemptRole.REVIEW, "reviewer")):

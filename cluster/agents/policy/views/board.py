@@ -1,8 +1,8 @@
-"""Builds the first page of a project, with the items that need a person, the columns of the board, the agents and the
+"""Builds the main page of a project, with the items that need a person, the columns of the board, the agents and the
 merge queue.
 
-Only the cards that are sent are formatted, so a large board costs little more than a small one. A search reads every
-task, in slices.
+Only the task cards that are sent to the browser are formatted, so a large board costs little more than a small board. A
+search reads every task, and pauses regularly for the event loop.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ SHOWN_AGENTS_MAX = 200
 NEEDS_LIMIT_KEY = "needs"
 SEARCH_CHARS_PER_SLICE = 500_000
 _TASK_OVERHEAD_CHARS = 500
-"""Examining a task takes about as long as searching this many characters."""
+"""A search of the board counts each task as this many extra characters when it decides when to pause.
+
+Examining a task takes about as long as searching that many characters.
+"""
 _COLUMN_TITLE_BY_STATE = {
     TaskState.OPEN: "Open",
     TaskState.CLAIMED: "In progress",
@@ -46,15 +49,15 @@ _COLUMN_TITLE_BY_STATE = {
 
 @dataclass(frozen=True, slots=True)
 class CardSelection:
-    """Says which cards to send. Search and filters apply only to the columns.
+    """Says which task cards of the board to send to the web page. Search and filters apply only to the board's columns.
 
     Attributes:
         search: All these words must occur in a task's id, title, text or agents, in upper or lower case.
-        states: Only these columns are sent, or all if it is empty.
+        states: Only the columns of these states are sent, or all columns if it is empty.
         agent: Only tasks on which this agent works or has run are sent.
-        limit: It limits the cards of each column, and the needs.
-        more: It overrides the limit for a state or for ``needs``.
-        offset: This many cards of each column are skipped.
+        limit: It is the maximum number of cards in each column, and of "Needs you" entries.
+        more: It overrides ``limit`` for a state or for ``needs``.
+        offset: It is the number of cards to skip in each column.
     """
 
     search: str = ""
@@ -87,7 +90,10 @@ class BoardProgress(msgspec.Struct, frozen=True):
 
 
 class PauseBanner(msgspec.Struct, frozen=True):
-    """A person has paused the agents. With ``now``, running attempts were stopped too."""
+    """Describes the web page's banner that says a person has paused the agents.
+
+    ``now`` is true if running attempts were stopped too.
+    """
 
     since_ms: int
     now: bool
@@ -188,10 +194,10 @@ def _filter_tasks(names: list[str], tasks: Mapping[str, BoardTask], selection: C
 
 
 def _pick_first_tasks(names: list[str], state: TaskState, count: int, source: BoardViewSource) -> list[str]:
-    """Return the first ``count`` tasks of a column.
+    """Return the first ``count`` tasks of the board's column for ``state``.
 
-    Finished tasks come newest first. Open ones come in the order in which agents take them, followed by those that wait
-    for others.
+    Finished tasks come newest first. Open tasks come in the order in which agents take them, followed by the tasks that
+    wait for dependencies.
     """
     tasks = source.board.tasks
     if state in (TaskState.MERGED, TaskState.DROPPED):

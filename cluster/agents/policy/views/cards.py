@@ -12,7 +12,7 @@ from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.result import list_review_concerns
 from cluster.agents.policy.status.task_status import (
     AgentWorking,
-    Approved,
+    ApprovedByCouncil,
     AwaitingForgeMerge,
     BlockedAfterGivingUp,
     EndedWithQuestion,
@@ -159,7 +159,7 @@ def _build_status_badge(name: str, source: BoardViewSource) -> Badge:
             return Badge("Waiting")
         case WaitingForCycle() | NoMatchingMember():
             return Badge("Waiting")
-        case Approved():
+        case ApprovedByCouncil():
             return Badge("Approved", ColourTone.SUCCESS)
         case MergedStatus(is_reverted=True):
             return Badge("Reverted")
@@ -253,7 +253,7 @@ def list_task_actions(task: BoardTask) -> list[PageActionName]:
             return [*answer, PageActionName.RETRY, PageActionName.EDIT, PageActionName.MESSAGE, PageActionName.DROP]
         case TaskState.DONE:
             return [
-                *[PageActionName.ALLOW_PUSH] * task.is_withheld,
+                *[PageActionName.ALLOW_PUSH] * task.is_push_withheld,
                 PageActionName.APPROVE,
                 PageActionName.REJECT,
                 PageActionName.RETRY,

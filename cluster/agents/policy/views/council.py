@@ -1,4 +1,6 @@
-"""Shows the life of a project whose council works on the board: its stage, window, members and waits."""
+"""Builds the web page's view of a project that a council runs: its stage, its time window, its members and what it
+waits for.
+"""
 
 from __future__ import annotations
 
@@ -7,22 +9,25 @@ import msgspec
 from cluster.agents.policy.text import to_one_line, to_short_line
 from cluster.agents.policy.views.cards import Badge, ColourTone
 from cluster.agents.policy.views.source import BoardViewSource
-from swoosh.board_council import Attendance, BoardCouncil, Seat
-from swoosh.council_waits import CouncilWaits
+from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance
+from swoosh.council_waits import CouncilWaitFinder
 from swoosh.hlc import duration_text
 from swoosh.state import TaskState
 from swoosh.wait_reasons import ResponsibleParty, WaitReason
 
 PHASES = ("PLAN", "WORK", "REVIEW", "REVERB")
-_ATTENDANCE = {
-    Attendance.ABSENT: Badge("Absent", ColourTone.DANGER),
-    Attendance.UNAVAILABLE: Badge("Unavailable", ColourTone.WARNING),
-    Attendance.AVAILABLE: Badge("Present", ColourTone.SUCCESS),
+_BADGE_BY_ATTENDANCE = {
+    SeatAttendance.ABSENT: Badge("Absent", ColourTone.DANGER),
+    SeatAttendance.UNAVAILABLE: Badge("Unavailable", ColourTone.WARNING),
+    SeatAttendance.AVAILABLE: Badge("Present", ColourTone.SUCCESS),
 }
 
 
-class Stage(msgspec.Struct, frozen=True):
-    """One stage of the project's life. Ingestion, election and environment may be under way at the same time."""
+class ProjectStageView(msgspec.Struct, frozen=True):
+    """Describes one stage of a council's project for the web page, such as ingestion or the phase WORK.
+
+    The stages ingestion, election and environment may be under way at the same time.
+    """
 
     name: str
     is_done: bool
@@ -30,7 +35,7 @@ class Stage(msgspec.Struct, frozen=True):
 
 
 class SeatRow(msgspec.Struct, frozen=True):
-    """One role, and the agent that has it or claims it."""
+    """Describes one role of a council for the web page, with the agent that holds or claims the role."""
 
     role: str
     agent: str | None
@@ -39,19 +44,19 @@ class SeatRow(msgspec.Struct, frozen=True):
 
 
 class CouncilView(msgspec.Struct, frozen=True, kw_only=True):
-    """The life of a project.
+    """Describes the progress of a project that a council runs, for the web page.
 
     Attributes:
-        headline: the cycle and its phase, or what comes before them.
-        window: which window it is and what that allows, in words.
-        planned: how many tasks the locked plan has, if there is one.
-        deadline_ms: when the phase may end although tasks are left.
+        headline: It names the current cycle and its phase, or says that the first cycle has not begun.
+        window: It says in words which time windows are open.
+        planned: It counts the tasks of the locked plan, if there is such a plan.
+        deadline_ms: After this time, the phase may end although tasks are left.
     """
 
     cycle: int
     headline: str
-    preparation: list[Stage]
-    phases: list[Stage]
+    preparation: list[ProjectStageView]
+    phases: list[ProjectStageView]
     window: str
     planned: int | None
     deadline_ms: int | None
@@ -60,7 +65,7 @@ class CouncilView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_council_view(source: BoardViewSource) -> CouncilView | None:
-    """Return the view of the council that works on the board, or None if there is none."""
+    """Build the web page's view of the board's council. Return None if the board has no council."""
     council, rules = source.board.council, source.board.rules
     if council is None:
         return None
@@ -70,24 +75,26 @@ def build_council_view(source: BoardViewSource) -> CouncilView | None:
     position = PHASES.index(council.phase) if council.phase in PHASES else -1
     return CouncilView(
         cycle=council.cycle,
-        headline=describe_phase(council),
-        preparation=[Stage(name, is_done, may_begin[name] and not is_done) for name, is_done in ready.items()],
-        phases=[Stage(name, number < position, number == position) for number, name in enumerate(PHASES)],
-        window=describe_window(council),
+        headline=describe_council_phase(council),
+        preparation=[
+            ProjectStageView(name, is_done, may_begin[name] and not is_done) for name, is_done in ready.items()
+        ],
+        phases=[ProjectStageView(name, number < position, number == position) for number, name in enumerate(PHASES)],
+        window=describe_council_windows(council),
         planned=len(council.plan.tasks) if council.plan else None,
         deadline_ms=council.deadline_ms if council.plan else None,
         seats=[_build_seat_row(seat, council, source) for seat in council.seats],
-        waiting_for=list_waits(source),
+        waiting_for=list_council_waits(source),
     )
 
 
-def describe_phase(council: BoardCouncil) -> str:
-    """Return the cycle and its phase, such as ``Cycle 2: WORK``."""
+def describe_council_phase(council: BoardCouncil) -> str:
+    """Describe the council's current cycle and phase, such as ``Cycle 2: WORK``."""
     return f"Cycle {council.cycle}: {council.phase}" if council.phase in PHASES else "Before the first cycle"
 
 
-def describe_window(council: BoardCouncil) -> str:
-    """Say which time classes are open, and when the next of the others opens."""
+def describe_council_windows(council: BoardCouncil) -> str:
+    """Say which of the council's time windows are open now, and when the next closed window opens."""
     if council.window_source == "always_open":
         return "Windows are always open"
     name = "Tide" if council.window_source == "tidal" else "Beat"
@@ -97,8 +104,11 @@ def describe_window(council: BoardCouncil) -> str:
     return f"{name}: open for {open_now}{later}" if open_now else f"{name}: no window is open{later}"
 
 
-def list_waits(source: BoardViewSource) -> list[WaitReason]:
-    """Return what the project waits for. The source must have the whole board."""
+def list_council_waits(source: BoardViewSource) -> list[WaitReason]:
+    """List everything that the council's project currently waits for.
+
+    ``source`` must hold the whole board, and not an excerpt.
+    """
     board, council = source.board, source.board.council
     if council is None:
         return []
@@ -112,25 +122,25 @@ def list_waits(source: BoardViewSource) -> list[WaitReason]:
         return [
             WaitReason("a majority of its council to be present again", ResponsibleParty.MEMBERS, "CONTROL_RECOVERED")
         ]
-    return CouncilWaits(source.project, council, board.rules, board.tasks, board.unfinished).list_all()
+    return CouncilWaitFinder(source.project, council, board.rules, board.tasks, board.unfinished).list_wait_reasons()
 
 
 def summarize_council(council: BoardCouncil) -> str:
-    """Describe the cycle and the members in one line for a terminal."""
+    """Describe the council's current cycle and its members in one line for a terminal."""
     seats = (f"{seat.role} ({seat.agent or 'open'})" for seat in council.seats)
-    return to_one_line(f"{describe_phase(council)}. Council: {', '.join(seats) or 'no roles yet'}.")
+    return to_one_line(f"{describe_council_phase(council)}. Council: {', '.join(seats) or 'no roles yet'}.")
 
 
-def _build_seat_row(seat: Seat, council: BoardCouncil, source: BoardViewSource) -> SeatRow:
+def _build_seat_row(seat: CouncilSeat, council: BoardCouncil, source: BoardViewSource) -> SeatRow:
     claims = source.get_tasks_in_state(TaskState.CLAIMED).values()
-    if seat.attendance is Attendance.OPEN:
+    if seat.attendance is SeatAttendance.OPEN:
         status = Badge("Open", ColourTone.WARNING) if seat.is_required else Badge("Optional")
     elif not seat.is_certified:
         status = Badge("Candidate", ColourTone.ACTIVE)
-    elif seat.attendance is not Attendance.ABSENT and any(task.owner == seat.principal for task in claims):
+    elif seat.attendance is not SeatAttendance.ABSENT and any(task.owner == seat.principal for task in claims):
         status = Badge("Working", ColourTone.ACTIVE)
     else:
-        status = _ATTENDANCE[seat.attendance]
+        status = _BADGE_BY_ATTENDANCE[seat.attendance]
     return SeatRow(
         to_short_line(seat.role), to_short_line(seat.agent) or None, status, seat.role == council.brief_owner
     )

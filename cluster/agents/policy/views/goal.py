@@ -1,4 +1,6 @@
-"""Builds the view of a goal, with its proposal as a list and as a graph, or with the tasks that it has added."""
+"""Builds the web page's view of a goal, with its proposed tasks as a list and as a graph, or with the tasks that
+the goal has added.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,7 @@ class ProposedTaskDraft(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
 
     @property
     def proposed_task(self) -> ProposedTask:
-        """This is the normalized ``ProposedTask`` for the board."""
+        """This is the draft converted to a normalized ``ProposedTask``, ready to be sent to the board."""
         return proposals.normalize_proposed_task(ProposedTask(**msgspec.structs.asdict(self)))
 
 
@@ -66,11 +68,9 @@ class ProposalGraph(msgspec.Struct, frozen=True):
 
 
 class ProposalView(msgspec.Struct, frozen=True):
-    """Describes a proposal, or a person's edit of one, for the page.
+    """Describes the tasks proposed for a goal, or a person's edit of them, for the web page.
 
-    It has no ``graph`` if the dependencies form a cycle.
-
-    ``faults`` say why it cannot be accepted.
+    ``graph`` is None if the dependencies form a cycle. ``faults`` lists the reasons why the tasks cannot be accepted.
     """
 
     items: list[ProposalViewItem]
@@ -79,9 +79,10 @@ class ProposalView(msgspec.Struct, frozen=True):
 
 
 class GoalView(msgspec.Struct, frozen=True):
-    """Describes a goal for the page.
+    """Describes a goal for the web page.
 
-    ``proposal`` is the latest one, until it is accepted. ``added`` lists the tasks that the goal has produced.
+    ``proposal`` holds the latest proposed tasks until they are accepted. ``added`` lists the tasks that the goal has
+    added to the board.
     """
 
     auto_accept: bool
@@ -103,7 +104,10 @@ def build_goal_view(name: str, task: BoardTask, source: BoardViewSource) -> Slic
 
 
 def build_proposal_view(tasks: Sequence[ProposedTask], board: BoardSnapshot | None) -> Sliced[ProposalView]:
-    """Build the view of these proposed tasks. Validate them only if they may be added to a ``board``."""
+    """Build the web page's view of the ``tasks`` proposed for a goal.
+
+    If ``board`` is given, also list the reasons why the tasks cannot be added to it.
+    """
     items = []
     for task in tasks:
         labels, files = (

@@ -1,7 +1,7 @@
 """Lays out the dependencies of tasks as a layered graph. Each task lies in a later layer than its dependencies.
 
-A picture of thousands of tasks shows nothing, so a large graph is truncated. It begins with the tasks that are under
-way or can begin, follows their dependents, and adds finished tasks while there is room.
+A picture of thousands of tasks is unreadable, so a large graph is truncated. The truncated graph begins with the tasks
+that are under way or can begin, follows their dependents, and adds finished tasks while there is room.
 """
 
 from __future__ import annotations
@@ -21,16 +21,16 @@ from swoosh.state import BoardTask
 
 GRAPH_NODES_MAX = 150
 GRAPH_DISTANCE_MAX = 30
-"""This many tasks of one chain are shown in each direction from the current work."""
+"""A truncated dependency graph shows at most this many tasks of a chain in each direction from the tasks in
+progress.
+"""
 _PRIORITY_START_NODES = GRAPH_NODES_MAX // 5
 
 
 class GraphNode(TaskLink, frozen=True, kw_only=True):
-    """Places a task in the graph: ``layer`` counts from the left and ``row`` from the top.
+    """Places a task in the dependency graph: ``layer`` counts from the left and ``row`` from the top.
 
-    No two tasks share a position.
-
-    ``hidden`` counts its dependencies and dependents that are left out.
+    No two tasks share a position. ``hidden`` counts the task's dependencies and dependents that the graph leaves out.
     """
 
     layer: int
@@ -39,7 +39,10 @@ class GraphNode(TaskLink, frozen=True, kw_only=True):
 
 
 class DependencyEdge(msgspec.Struct, frozen=True):
-    """The task ``to`` comes after the task ``source``. ``met`` says that ``source`` is finished."""
+    """Represents an edge of the dependency graph: the task ``to`` depends on the task ``source``.
+
+    ``met`` says that ``source`` is finished.
+    """
 
     source: str = msgspec.field(name="from")
     to: str
@@ -116,9 +119,10 @@ def _describe_hidden_tasks(left_out: int, independent: int) -> str | None:
 def _choose_shown_tasks(
     source: BoardViewSource, connected: Sequence[str], dependents: Mapping[str, list[str]], focus: str | None
 ) -> list[str]:
-    """Choose the tasks nearest to the focus and to the current work.
+    """Choose the tasks for a dependency graph that is too large to show in full.
 
-    Without either, choose those nearest to the newest tasks.
+    Prefer the tasks nearest to the task ``focus`` and to the active and ready tasks. If there are no such tasks, prefer
+    those nearest to the newest tasks.
     """
     board, tasks, is_connected = source.board, source.board.tasks, set(connected)
     present = [name for name in (focus, *board.active, *board.ready) if name and name in is_connected]
@@ -146,7 +150,10 @@ def _choose_shown_tasks(
 def compute_graph_positions(
     after: Mapping[str, list[str]], tasks: Mapping[str, BoardTask]
 ) -> dict[str, tuple[int, int]]:
-    """Compute the layer and row of each task. Unconnected groups are stacked vertically, with unfinished ones first."""
+    """Compute the layer and row of each task in the dependency graph ``after``.
+
+    Unconnected groups of tasks are stacked vertically, and groups with unfinished tasks come first.
+    """
     layers: dict[str, int] = {}
     for name in TopologicalSorter(after).static_order():
         layers[name] = max((layers[first] + 1 for first in after[name]), default=0)
@@ -167,9 +174,9 @@ def compute_graph_positions(
 
 
 def _find_connected_components(names: Iterable[str], *neighbours: Mapping[str, list[str]]) -> list[list[str]]:
-    """Return the connected components of the graph.
+    """Return the connected components of the graph whose nodes are ``names`` and whose edges are in ``neighbours``.
 
-    Within each, tasks with a common neighbour are listed close to each other.
+    Within a component, tasks with a common neighbour are listed close to each other.
     """
     groups, seen = [], set()
     for start in names:

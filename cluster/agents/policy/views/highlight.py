@@ -1,7 +1,7 @@
-"""Highlights code as tokens with a few fixed styles. Pygments finds the tokens, and the page chooses the colours.
+"""Highlights code as tokens with a few fixed styles. Pygments finds the tokens, and the web page chooses the colours.
 
-Pygments works with regular expressions, whose time can grow faster than the text. So callers limit how much they
-highlight, and code with very long lines stays plain.
+Pygments uses regular expressions, whose running time can grow faster than the length of the text. So callers limit how
+much they highlight, and code with very long lines stays plain.
 """
 
 from __future__ import annotations
@@ -71,10 +71,12 @@ _STYLE_BY_PYGMENTS_TOKEN = {
 
 
 def highlight_code(code: str, *, language: str = "", filename: str = "") -> list[list[SyntaxToken]]:
-    """Return the tokens of each line of the code. Without a known ``language`` or ``filename``, all tokens are plain.
+    """Return the syntax tokens of each line of ``code``.
 
-    A carriage return at the end of a line is left out. Other control characters and invisible ones become U+FFFD, so
-    that a reviewer sees that something is there.
+    Without a known ``language`` or ``filename``, all tokens are plain.
+
+    A carriage return at the end of a line is left out. Other control characters and invisible characters become U+FFFD,
+    so that a reviewer notices them.
     """
     lines = replace_hidden_characters(code).split("\n")
     lexer = (

@@ -1,10 +1,10 @@
-"""Parses Markdown into a tree of allowed nodes, so that the page never has to treat anybody's text as HTML.
+"""Parses Markdown into a tree of allowed nodes, so that the web page never has to treat anybody's text as HTML.
 
-It reads CommonMark with GitHub's tables, strikethrough, task lists and bare addresses. HTML stays text. Only http,
-https and mailto addresses become links, and an image becomes a link to it, so showing a text fetches nothing.
+The parser reads CommonMark with GitHub's tables, strikethrough, task lists and bare URLs. HTML stays text. Only http,
+https and mailto URLs become links, and an image becomes a link to its URL, so showing a text fetches nothing.
 
-The limits below bound the time that hostile text can take. Text that exceeds one is shown as plain text; nothing is
-lost.
+The limits below bound the time that parsing hostile text can take. Text that exceeds a limit is shown as plain text, so
+nothing is lost.
 """
 
 from __future__ import annotations
@@ -22,15 +22,21 @@ from cluster.agents.policy.views.slices import Sliced
 TREE_DEPTH_MAX = 12
 PARSED_LINES_MAX = 1_000
 BLOCK_TOKENS_MAX = 6_000
-"""This limits the parser's block tokens, of which a table cell takes three.
+"""The Markdown parser may produce at most this many block tokens for one text. A table cell takes three tokens.
 
 The parser pads short rows, so a small text can make a huge table.
 """
 PARAGRAPH_CHARS_MAX = 4_096
 OPENING_BRACKETS_MAX = 1_000
-"""This limit applies to the whole text, because the parser searches for the end of a link at each opening bracket."""
+"""Links are parsed only until a Markdown text has had this many opening brackets in total.
+
+The parser searches for the end of a link at each opening bracket, which is slow.
+"""
 TOTAL_LINK_CHARS_MAX = 65_536
-"""This limit applies to all link addresses together, because a reference can repeat a long one many times."""
+"""The URLs of all links in a Markdown text may have at most this many characters in total.
+
+The limit is on the total, because reference links can repeat one long URL many times.
+"""
 COLOURED_CHARS_MAX, COLOURED_BLOCK_CHARS_MAX, COLOURED_LINES_MAX, COLOURED_LINE_CHARS_MAX = 16_384, 2_048, 100, 200
 """How much code gets colours: in the whole text, and in one block."""
 _PARSER_NESTING_MAX = 20
@@ -39,10 +45,10 @@ _HIGHLIGHTED_LANGUAGES = (
     "bash c console cpp c++ cs csharp css diff docker dockerfile go golang html ini java javascript js json jsx kotlin "
     "php py python rb ruby rs rust sh shell sql swift toml ts tsx typescript xml yaml yml zsh"
 )
-"""Code in other languages is not highlighted.
+"""Lists the languages in which Markdown code blocks are highlighted.
 
-The author of a task must not be able to choose among all of Pygments' lexers, since some take very long on unusual
-text.
+The author of a task must not be able to choose among all of Pygments' lexers, since some lexers take very long on
+unusual text.
 """
 _CHARS_PER_SLICE, _TOKENS_PER_SLICE = 200, 20
 _URL_CHARS_MAX = 2_048
@@ -78,7 +84,7 @@ def parse_markdown_tree(text: str) -> Sliced[list[MarkdownNode | str]]:
     """Parse a Markdown text into a list of block nodes."""
     lines = replace_hidden_characters(text).split("\n")
     definitions: dict[str, object] = {}
-    parser, blocks, tree = _get_parser(), _LimitedTokenList(), _TreeBuilder()
+    parser, blocks, tree = _get_parser(), _LimitedTokenList(), _MarkdownTreeBuilder()
     try:
         parser.block.parse("\n".join(lines[:PARSED_LINES_MAX]) + "\n", parser, definitions, blocks)
     except _MarkdownTooComplex:
@@ -99,7 +105,7 @@ def parse_markdown_tree(text: str) -> Sliced[list[MarkdownNode | str]]:
 
 
 def filter_link_address(address: str) -> str | None:
-    """Return the address if the page may link to it, or else None."""
+    """Return ``address`` if it is an http, https or mailto URL that the web page may safely link to, or else None."""
     is_allowed = len(address) <= _URL_CHARS_MAX and address.isprintable() and _ALLOWED_URL_PATTERN.fullmatch(address)
     return address if is_allowed else None
 
@@ -112,7 +118,7 @@ def _get_parser() -> MarkdownIt:
 
 
 class _MarkdownTooComplex(Exception):
-    """The blocks of a text exceed a limit."""
+    """Signals that a Markdown text has too many blocks, or nests them too deeply, to be parsed."""
 
 
 class _LimitedTokenList(list[Parsed]):
@@ -124,7 +130,7 @@ class _LimitedTokenList(list[Parsed]):
         super().append(token)
 
 
-class _TreeBuilder:
+class _MarkdownTreeBuilder:
     """Builds nodes from the parser's tokens, which open and close elements."""
 
     def __init__(self) -> None:
@@ -134,7 +140,7 @@ class _TreeBuilder:
         self.brackets = self.link_chars = self.coloured_chars = 0
         """How much of each limit the text has asked for so far."""
 
-    def admit_link_address(self, attribute: object) -> str | None:
+    def filter_link_within_budget(self, attribute: object) -> str | None:
         self.link_chars += len(str(attribute))
         return filter_link_address(str(attribute)) if self.link_chars <= TOTAL_LINK_CHARS_MAX else None
 
@@ -156,7 +162,12 @@ class _TreeBuilder:
             self.open.append(node or self.open[-1])
 
     def add_text(self, text: str, address: str | None = None) -> None:
-        """Add text as a link to ``address``, or else with links for the addresses in it. A link has no links inside."""
+        """Add ``text`` to the tree as a link to ``address``.
+
+        Without ``address``, turn the bare URLs in the text into links.
+
+        If a link is already open, add plain text, since links cannot be nested.
+        """
         if any(node.tag == "a" for node in self.open):
             self.add_child(text)
         elif address:
@@ -166,16 +177,16 @@ class _TreeBuilder:
                 self.add_child(MarkdownNode("a", [part], href=part) if number % 2 else part)
 
 
-def _build_element(tree: _TreeBuilder, token: Parsed) -> MarkdownNode | None:
+def _build_element(tree: _MarkdownTreeBuilder, token: Parsed) -> MarkdownNode | None:
     if token.tag == "a":
-        address = tree.admit_link_address(token.attrs["href"])
+        address = tree.filter_link_within_budget(token.attrs["href"])
         return MarkdownNode("a", href=address) if address else None
     start, style = token.attrs.get("start"), token.attrs.get("style")
     align = str(style).removeprefix("text-align:") if style else None
     return MarkdownNode(token.tag, start=None if start is None else int(start), align=align)
 
 
-def _add_paragraph(tree: _TreeBuilder, text: str, definitions: dict[str, object]) -> None:
+def _add_paragraph(tree: _MarkdownTreeBuilder, text: str, definitions: dict[str, object]) -> None:
     item = next((node for node in tree.open[-2:] if node.tag == "li"), None)
     if item and item.children in ([], [MarkdownNode("p")]) and (box := _CHECKBOX_PATTERN.match(text)):
         item.checked, text = box[1] != " ", text[box.end() :]
@@ -191,13 +202,14 @@ def _add_paragraph(tree: _TreeBuilder, text: str, definitions: dict[str, object]
                 tree.add_child(MarkdownNode("code", [token.content]))
             case "image":
                 tree.add_text(
-                    replace_hidden_characters(token.content) or "image", tree.admit_link_address(token.attrs["src"])
+                    replace_hidden_characters(token.content) or "image",
+                    tree.filter_link_within_budget(token.attrs["src"]),
                 )
             case _:
                 tree.add_markup(token)
 
 
-def _add_code_block(tree: _TreeBuilder, code: str, language: str) -> None:
+def _add_code_block(tree: _MarkdownTreeBuilder, code: str, language: str) -> None:
     lines = code.split("\n")
     is_small = len(lines) <= COLOURED_LINES_MAX and max(map(len, lines)) <= COLOURED_LINE_CHARS_MAX
     lexer = ""

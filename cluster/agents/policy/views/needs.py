@@ -1,11 +1,11 @@
 """Builds the single list of needs, the things that wait for a person, with the most urgent first.
 
-The page, the report, the live summary, `swoosh tasks`, `swoosh review` and the notifications show this list, and know
-no particular kind. To add one, write a function in ``_PROJECT_NEED_FINDERS``; or, for a status of a task, a
+The page, the report, the live summary, `swoosh tasks`, `swoosh review` and the notifications show this list, and treat
+all kinds of needs alike. To add a kind, write a function in ``_PROJECT_NEED_FINDERS``; or, for a status of a task, a
 ``NeedKind`` in ``_TASK_NEEDS_BY_URGENCY`` and its case in ``_classify_task_need``. A problem that only a driver knows
 is a notice; see notices.py.
 
-Each need has a ``key`` that identifies this one event. It is derived from the board, so it is the same at each read and
+Each need has a ``key`` that identifies its event. The key is derived from the board, so it is the same at each read and
 after a restart. The next question or submission of the same task has another key.
 """
 
@@ -55,9 +55,9 @@ from cluster.agents.policy.views.highlight import replace_hidden_characters
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced, run_without_pauses
 from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
 from swoosh import budgets
-from swoosh.board_council import Attendance
+from swoosh.board_council import SeatAttendance
 from swoosh.client.task_index import TaskGroup, get_task_index
-from swoosh.council_waits import build_seat_command, list_open_roles
+from swoosh.council_waits import build_role_claim_command, list_open_roles
 from swoosh.hashing import compute_hex_digest
 from swoosh.state import (
     AgentInputRequest,
@@ -81,9 +81,10 @@ _ALL_TASKS_SUBJECT = "all tasks"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class NeedKind:
-    """Describes a kind of need.
+    """Describes a kind of "Needs you" entry, such as an agent's question or a stuck task.
 
-    ``code`` is for programs, ``label`` is for people, and ``actions`` begins with the most likely one.
+    ``code`` is for programs, ``label`` is for people, and ``actions`` lists what a person can do, the most likely
+    action first.
     """
 
     code: str
@@ -102,9 +103,9 @@ class RequestChoiceView(msgspec.Struct, frozen=True):
 
 
 class AgentRequestView(msgspec.Struct, frozen=True):
-    """Describes the request for which a running agent awaits an answer.
+    """Describes the request for which a running agent awaits a person's answer.
 
-    The answer must name ``attempt`` and ``number``; without ``choices``, it is free text.
+    The answer must name ``attempt`` and ``number``. If ``choices`` is empty, the answer is free text.
     """
 
     attempt: int
@@ -151,10 +152,9 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
 class BoardNeeds:
     """Collects everything on a board that waits for a person.
 
-    Counting the needs is cheap; each is formatted only when it is requested.
-
-    ``tasks`` is for ``collect_needs_in_slices``, which has already found the waiting tasks. ``transient`` holds the
-    problems that need no person yet. Only the report shows them, as warnings.
+    Counting these needs is cheap, because a task's need is formatted only when it is requested.
+    ``collect_needs_in_slices`` passes the waiting tasks that it has already found as ``tasks``. ``transient`` holds the
+    problems that need no person yet, which only the run's report shows, as warnings.
     """
 
     def __init__(self, source: BoardViewSource, tasks: Mapping[NeedKind, list[str]] | None = None) -> None:
@@ -170,19 +170,20 @@ class BoardNeeds:
         return chain(self._iter_task_needs(), self._others)
 
     def list_most_urgent(self, count: int) -> list[Need]:
-        """List the most urgent needs, each with its first few tasks. Project-wide needs get up to half of the
-        places.
+        """List the ``count`` most urgent things that wait for a person, each with at most a few of its tasks.
+
+        Up to half of the list is reserved for needs of the whole project.
         """
         of_tasks = list(islice(self._iter_task_needs(), count - min(len(self._others), count // 2)))
         others = self._others[: count - len(of_tasks)]
         return [*of_tasks, *(msgspec.structs.replace(need, tasks=need.tasks[:_LISTED_NAMES_MAX]) for need in others)]
 
     def list_tasks_with_need(self, kind: NeedKind) -> list[str]:
-        """List the tasks that have a need of this kind, in order."""
+        """List the tasks that wait for a person for the reason ``kind``, with the longest wait first."""
         return self._tasks[kind]
 
     def find_task_need(self, name: str) -> Need | None:
-        """Return the need of one task, or None if it has none."""
+        """Return what the task ``name`` needs from a person, or None if it needs nothing."""
         kind = next((kind for kind, names in self._tasks.items() if name in names), None)
         return _build_task_need(kind, name, self._source) if kind else None
 
@@ -191,7 +192,9 @@ class BoardNeeds:
 
 
 def collect_needs_in_slices(source: BoardViewSource) -> Sliced[BoardNeeds]:
-    """Build ``BoardNeeds(source)`` in slices, so that an event loop can do other work meanwhile."""
+    """Collect everything on the board that waits for a person, pausing regularly so that an event loop can do other
+    work.
+    """
     return BoardNeeds(source, (yield from _group_tasks_by_need(source)))
 
 
@@ -216,7 +219,11 @@ def build_all_done_notice(source: BoardViewSource) -> Need | None:
 def _build_need(
     kind: NeedKind, event: object, title: str, sentence: str, tasks: Sequence[str] = (), **more: Any
 ) -> Need:
-    """Build a need. ``event`` distinguishes it from others of its kind, and ``more`` holds its other fields."""
+    """Build a "Needs you" entry of the given ``kind``.
+
+    ``event`` becomes part of the entry's key, and distinguishes the entry from other entries of that kind. ``more``
+    holds further fields of ``Need``.
+    """
     return Need(
         key=f"{kind.code}:{event}",
         kind=kind.code,
@@ -273,7 +280,7 @@ _TASK_NEEDS_BY_URGENCY = (
 
 
 def _group_tasks_by_need(source: BoardViewSource) -> Sliced[dict[NeedKind, list[str]]]:
-    """Group the waiting tasks by their kind of need, with the longest wait first."""
+    """Group the tasks that wait for a person by their ``NeedKind``, with the longest wait first in each group."""
     tasks, pools = source.board.tasks, {} if source.has_ended else source.find_other_process_pools(AttemptRole.REVIEW)
     reviewers = [] if source.has_ended else [agent for agent in source.agents if _can_review(agent)]
     found: dict[NeedKind, list[str]] = {kind: [] for kind in _TASK_NEEDS_BY_URGENCY}
@@ -312,9 +319,9 @@ def _classify_task_need(
 
 
 def _can_review(agent: LocalAgent) -> bool:
-    """Return whether the agent can review, now or later.
+    """Return whether the local ``agent`` can review submissions, now or later.
 
-    A paused agent counts, since a pause ends by itself unless the agent is not logged in.
+    A paused agent counts, since its pause ends by itself, unless the agent is not logged in.
     """
     return agent.reviews and agent.activity is not AgentActivity.STOPPED and agent.cause is not AttemptCause.LOGIN
 
@@ -322,13 +329,17 @@ def _can_review(agent: LocalAgent) -> bool:
 def _will_an_agent_review(
     name: str, source: BoardViewSource, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]
 ) -> bool:
-    """Return whether an agent is reviewing this submission, or one that may judge it will get to it.
+    """Return whether an agent is reviewing the submission of the task ``name``, or an eligible agent will review it
+    later.
 
-    ``pools`` are the reviewers of other processes. For each pool, only its first agent and its size are known.
+    ``reviewers`` are the reviewers of this process, and ``pools`` are the reviewer pools of other processes. For each
+    pool, only its first agent and its size are known.
     """
     task = source.board.tasks[name]
     if council := source.board.council:
-        present = [seat for seat in council.list_reviewers(task) if seat.attendance is not Attendance.ABSENT]
+        present = [
+            seat for seat in council.list_remaining_reviewers(task) if seat.attendance is not SeatAttendance.ABSENT
+        ]
         has_enough = len(present) >= council.count_missing_approvals(task, source.board.rules)
         return not source.has_ended and (has_enough or not council.is_elected)
     if not (reviewers or pools):
@@ -447,9 +458,10 @@ def _find_broken_target_need(source: BoardViewSource) -> Iterator[Need]:
 
 
 def _find_notice_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield a need for each notice that requires a person.
+    """Yield a "Needs you" entry for each driver's notice that requires a person.
 
-    A notice without a specific subject counts as a new event if it returns on another day.
+    If a notice has no ``about`` value and reappears on another day, its entry gets a new key, so it counts as a new
+    event.
     """
     for notice in source.all_notices:
         if heading := NOTICE_HEADINGS.get(notice.kind):
@@ -473,11 +485,11 @@ def _find_notice_needs(source: BoardViewSource) -> Iterator[Need]:
 
 
 def _find_accepted_task_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield one need for all tasks with the same delay, one for all pull requests, and one for the accepted work that
-    an ended run has left.
+    """Yield the "Needs you" entries for accepted tasks that are not merged yet.
 
-    A delay is left out if its cause is already a need. A delay without a code is attributed to a broken target, if
-    there is one.
+    Yield one entry for each cause of delay, one entry for all open pull requests, and one entry for the tasks that were
+    still queued when the run ended. Skip a delay whose cause already has its own entry. A delay without a code is
+    attributed to the target branch if that branch fails the check.
     """
     tasks, delivered, queued = source.board.tasks, [], []
     delayed: dict[str, tuple[str, list[str]]] = {}
@@ -519,9 +531,10 @@ def _find_accepted_task_needs(source: BoardViewSource) -> Iterator[Need]:
 
 
 def _find_push_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield one need for all tasks whose push is due on the same machine for the same cause.
+    """Yield the "Needs you" entries for submissions that are not pushed to the remote yet, one entry for each machine
+    and cause.
 
-    That machine retries by itself.
+    The machine that holds a submission retries the push by itself.
     """
     tasks, waiting = source.board.tasks, dict[tuple[str, str], list[tuple[int, str]]]()
     for name in source.board.list_in_states(TaskState.DONE, TaskState.ACCEPTED):
@@ -557,11 +570,11 @@ def _describe_open_pull_requests(delivered: Sequence[str], tasks: Mapping[str, B
 
 
 def _find_missing_worker_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield one need for all tasks with the same labels that no worker has.
+    """Yield one "Needs you" entry for each set of labels that ready tasks require and no present worker has.
 
-    It is transient if no worker at all is present, since they may just be starting.
+    The entry is transient if no worker at all is present, since the workers may just be starting.
     """
-    board, workers = source.board, members.add_members(source.board, source.workers)
+    board, workers = source.board, members.add_council_members_to_workers(source.board, source.workers)
     for labels, names in workers.find_tasks_lacking_workers(board).items():
         if board.council and isinstance(derive_task_status(names[0], board), NoMatchingMember):
             continue
@@ -579,7 +592,9 @@ def _find_missing_worker_needs(source: BoardViewSource) -> Iterator[Need]:
 
 
 def _find_council_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield what keeps a council on the board from locking any plan."""
+    """Yield a "Needs you" entry for each problem that keeps the board's council from locking a plan: a quarantine,
+    a failed setup, or unfilled roles.
+    """
     council = source.board.council
     if council is None:
         return
@@ -610,13 +625,16 @@ def _find_council_needs(source: BoardViewSource) -> Iterator[Need]:
             f"The council lacks {format_count_with_noun(len(roles), 'member')}",
             f"It is elected once agents have claimed these roles: {format_name_list(roles, _LISTED_NAMES_MAX)}.",
             subject="the council",
-            command=to_one_line(build_seat_command(source.project, roles[0])),
+            command=to_one_line(build_role_claim_command(source.project, roles[0])),
             is_transient=_are_agents_starting(source),
         )
 
 
 def _find_missing_member_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield one need for all tasks of a role that nobody fills. The members of a run that has ended come back."""
+    """Yield one "Needs you" entry for each council role that ready tasks need and that no agent fills.
+
+    If `swoosh up` has ended, its members are not reported as missing, since they return with its next start.
+    """
     council, waiting = source.board.council, dict[NoMatchingMember, list[str]]()
     for name in source.board.ready if council and council.is_elected and not council.is_held else ():
         found = derive_task_status(name, source.board)
@@ -634,13 +652,15 @@ def _find_missing_member_needs(source: BoardViewSource) -> Iterator[Need]:
             f"{len(names):,} tasks cannot begin",
             f"{wording.format_as_sentence(task_wording.describe_missing_member(found))} {remedy}",
             subject=format_name_list(names, _LISTED_NAMES_MAX),
-            command=to_one_line(build_seat_command(source.project, found.role)) if found.seat else None,
+            command=to_one_line(build_role_claim_command(source.project, found.role)) if found.seat else None,
             is_transient=found.seat is not None and _are_agents_starting(source),
         )
 
 
 def _are_agents_starting(source: BoardViewSource) -> bool:
-    """Say whether the agents of this process may still be about to take their seats."""
+    """Return whether this process's agents became active so recently that they may not have claimed their council
+    roles yet.
+    """
     return bool(source.agents) and all(
         source.now_ms - agent.since_ms < NOTICE_GRACE_PERIOD_MS for agent in source.agents
     )
@@ -655,14 +675,20 @@ def _build_group_need(
     event: str | None = None,
     **more: Any,
 ) -> Need:
-    """Build one need for tasks that wait for the same thing. The ``title`` is used if there are several tasks."""
+    """Build one "Needs you" entry for the tasks in ``names``, which all wait for the same thing.
+
+    ``title`` is used if there are several tasks. For a single task, the entry has the task's title.
+    """
     first = source.board.tasks[names[0]]
     event, title = event or f"{names[0]}:{first.since_ms}", first.title if len(names) == 1 else title
     return _build_need(kind, event, title, sentence, names, since_ms=first.since_ms, **more)
 
 
 def _find_login_need(source: BoardViewSource) -> Iterator[Need]:
-    """Yield one need for all agents that are not logged in. They keep retrying, so its key changes only daily."""
+    """Yield a single "Needs you" entry for all agents that are not logged in.
+
+    The agents keep retrying, so the entry's key changes only once a day, and not with each retry.
+    """
     local = {agent.name for agent in source.agents}
     reasons = {agent.name: agent.detail for agent in source.agents if agent.cause is AttemptCause.LOGIN}
     board = source.board
@@ -699,8 +725,9 @@ def _find_outage_need(source: BoardViewSource) -> Iterator[Need]:
 
 
 def _find_halted_agent_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield one need for all agents that have paused or stopped for the same cause, unless that cause is a need of
-    its own.
+    """Yield one "Needs you" entry for each group of agents that have paused or stopped for the same cause.
+
+    Skip causes that have their own entry, such as a missing login.
     """
     halted: dict[tuple[AgentActivity, AttemptCause | None], list[LocalAgent]] = {}
     reported_causes = [AttemptCause.LOGIN, AttemptCause.PAUSE]

@@ -36,7 +36,10 @@ class CheckRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RunningBatchView(msgspec.Struct, frozen=True):
-    """Describes the running check, with the first of its ``total`` tasks."""
+    """Describes the merge queue's running check for the web page.
+
+    ``tasks`` holds the first few of the ``total`` tasks in its batch.
+    """
 
     subject: str
     since_ms: int
@@ -45,7 +48,9 @@ class RunningBatchView(msgspec.Struct, frozen=True):
 
 
 class WaitingTaskRow(msgspec.Struct, frozen=True):
-    """Describes an accepted task that is not part of the running check."""
+    """Describes, for the web page, an accepted task that waits in the merge queue and is not part of the running
+    check.
+    """
 
     task: TaskLink
     since_ms: int

@@ -31,13 +31,13 @@ class UnknownTask(LookupError):
 
 
 class PageSession(msgspec.Struct, frozen=True):
-    """Is the response to ``GET view/session``, and says what the server of the page can do.
+    """Is the response to ``GET view/session``, and says what the server of the web page can do.
 
     Attributes:
         can_act: The server has the routes ``local/…``, with actions, diffs and transcripts.
-        project: It has those routes for this project.
-        user: It signs actions in this name.
-        can_judge: It takes verdicts on the tasks of councils, in any project.
+        project: The server has those routes for this project.
+        user: The server signs actions as this user.
+        can_judge: The server accepts verdicts on the tasks of councils, in any project.
     """
 
     can_act: bool = False
@@ -47,12 +47,12 @@ class PageSession(msgspec.Struct, frozen=True):
 
 
 def select_view_builder(name: str, query: Mapping[str, str]) -> Callable[[BoardViewSource], Sliced[msgspec.Struct]]:
-    """Return the function that builds one of the ``VIEW_NAMES`` with these parameters.
+    """Return the function that builds the view ``name`` with the request parameters in ``query``.
 
-    That function may raise ``UnknownTask``.
+    The returned function may raise ``UnknownTask``.
 
     Raises:
-        Malformed: A parameter is invalid.
+        Malformed: ``name`` is not in ``VIEW_NAMES``, or a parameter is invalid.
     """
     match name:
         case "board":

@@ -1,6 +1,6 @@
 """Runs long computations with pauses, so that a server's event loop can do other work meanwhile.
 
-Such a computation is a generator. It yields nothing at each pause, and returns its result.
+Such a sliced computation is a generator that yields None at each pause, and returns its result.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ TASKS_PER_SLICE = 500
 
 
 def run_without_pauses(work: Sliced[T]) -> T:
-    """Run a sliced computation to its end without pausing, and return its result."""
+    """Run the generator ``work`` to its end without pausing at its yields, and return the generator's result."""
     while True:
         try:
             next(work)
@@ -25,8 +25,10 @@ def run_without_pauses(work: Sliced[T]) -> T:
 
 
 async def run_in_slices(work: Sliced[T], sleep: Callable[[float], Awaitable[None]]) -> T:
-    """Run a sliced computation with ``sleep(0)`` at each pause, and return its result. Pass the ``sleep`` of a
-    clock.
+    """Run the generator ``work`` to its end, and return the generator's result.
+
+    At each yield, await ``sleep(0)`` so that the event loop can do other work. Pass a clock's ``sleep`` method as
+    ``sleep``.
     """
     while True:
         try:

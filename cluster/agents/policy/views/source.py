@@ -30,7 +30,9 @@ class AgentActivity(StrEnum):
     WAITING = "waiting"
     """The agent has asked a person something, and keeps its task."""
     PAUSED = "paused"
-    """The agent may not begin an attempt now, because of its command, the machine, a budget or a person."""
+    """The agent may not begin an attempt now, because its command is unavailable, the machine lacks resources, a
+    budget is spent, or a person has paused it.
+    """
     STOPPED = "stopped"
 
 
@@ -55,9 +57,9 @@ class LocalAgent:
 
     @property
     def is_halted(self) -> bool:
-        """Return whether something keeps the agent from working.
+        """Return whether the agent is paused or stopped for a stated reason.
 
-        An agent that stops with its run gives no reason, and does not count.
+        An agent that has stopped only because `swoosh up` has ended states no reason, and does not count as halted.
         """
         return self.activity in (AgentActivity.PAUSED, AgentActivity.STOPPED) and bool(self.detail)
 
@@ -100,7 +102,9 @@ class BoardViewSource:
 
     @property
     def all_notices(self) -> list[UserNotice]:
-        """This combines the mergers' warnings from the log with the notices of this process."""
+        """This list combines the mergers' warnings from the replicated log with the notices of this process's
+        drivers.
+        """
         both = (*map(convert_warning_to_notice, self.snapshot.queue.warnings or ()), *self.notices)
         return list({each.key: each for each in both}.values())
 
@@ -109,7 +113,9 @@ class BoardViewSource:
         return derive_task_status(name, self.board, self.running_check, self.workers)
 
     def find_other_process_pools(self, role: AttemptRole) -> dict[str, AgentPool]:
-        """Return the pools in this role that other processes run, keyed by the principal of their first agent."""
+        """Return the agent pools with the given ``role`` that other processes run, keyed by the principal of each
+        pool's first agent.
+        """
         pools, local = find_present_pools(self.snapshot.pools, role, self.now_ms), {agent.name for agent in self.agents}
         if self.board.council:  # the workers of a member share its key, and have its name with a number
             local = {name.rpartition("-")[0] for name in local}
@@ -121,5 +127,7 @@ class BoardViewSource:
         return {name: tasks[name] for name in self.board.list_in_states(*states)}
 
     def get_principal_name(self, principal: str) -> str:
-        """Return the registered name of a principal, or the beginning of the principal if it has no name."""
+        """Return the registered name of ``principal``, or the first characters of the principal's id if it has no
+        registered name.
+        """
         return to_one_line(self.names.get(principal) or principal[:_SHOWN_PRINCIPAL_CHARS])

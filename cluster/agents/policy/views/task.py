@@ -9,7 +9,12 @@ import msgspec
 from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.result import ReviewConcern, list_review_concerns
-from cluster.agents.policy.status.task_status import Approved, EndedWithQuestion, MergedStatus, RemovedAfterRetention
+from cluster.agents.policy.status.task_status import (
+    ApprovedByCouncil,
+    EndedWithQuestion,
+    MergedStatus,
+    RemovedAfterRetention,
+)
 from cluster.agents.policy.status.usage import (
     BudgetUse,
     UsageSummary,
@@ -68,18 +73,18 @@ _TONE_BY_ATTEMPT_OUTCOME: dict[str, ColourTone] = {
 
 
 class SubmissionView(msgspec.Struct, frozen=True, kw_only=True):
-    """Describes the task's latest submission. It stays when the task is reopened.
+    """Describes a task's latest submission for the web page. The submission is still shown after the task is reopened.
 
     Attributes:
         reviewed: A verdict must name this value: the ``commit``, or else the exact evidence. It is not for display.
         unchanged: The agent says that the task needs no change.
-        holds: They say why only a person may approve it.
-        unpushed: It says where the work is and why, if it waits for its push.
+        holds: They say why only a person may approve the submission.
+        unpushed: If the work is not pushed yet, it says where the work is and why.
         remarks: The submission gate points these out to the reviewer. ``findings`` includes them.
-        runs: These sentences say how it was tested before its review.
-        approvals: It has this many of the ``approvals_needed``. An operator's approval is enough by itself.
-        merged: This commit of the target contains it.
-        command: This command shows its changes in a terminal.
+        runs: These sentences say how the submission was tested before its review.
+        approvals: It counts the approvals so far. An operator's approval is enough, whatever ``approvals_needed`` is.
+        merged: This commit of the target branch contains the submission.
+        command: This command shows the submission's changes in a terminal.
     """
 
     reviewed: str
@@ -100,7 +105,10 @@ class SubmissionView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PullRequestLink(msgspec.Struct, frozen=True):
-    """Refers to a task's pull request. ``url`` is None if the page may not link to it."""
+    """Refers to a task's pull request.
+
+    ``url`` is None if the pull request's address is not safe for the web page to link to.
+    """
 
     number: int
     state: str
@@ -108,7 +116,7 @@ class PullRequestLink(msgspec.Struct, frozen=True):
 
 
 class AttemptRow(msgspec.Struct, frozen=True, kw_only=True):
-    """Describes an attempt or a review for the page. A running one has no ``outcome`` and no ``ended_ms``.
+    """Describes an attempt or a review for the web page. While it is running, ``outcome`` and ``ended_ms`` are None.
 
     Attributes:
         title: It reads like ``Attempt 2`` or ``Review of attempt 2``.
@@ -148,7 +156,10 @@ class TaskMessageView(msgspec.Struct, frozen=True):
 
 
 class LineCommentView(msgspec.Struct, frozen=True):
-    """Describes a comment on a line; ``swoosh.state.LineComment`` explains the fields."""
+    """Describes a reviewer's comment on a line of a submission, for the web page.
+
+    ``swoosh.state.LineComment`` explains the fields.
+    """
 
     file: str
     line: int
@@ -158,9 +169,10 @@ class LineCommentView(msgspec.Struct, frozen=True):
 
 
 class VerdictView(msgspec.Struct, frozen=True, kw_only=True):
-    """Describes a verdict on the submission ``commit``. ``current`` says that this is the latest submission.
+    """Describes a reviewer's verdict on the submission ``commit``, for the web page.
 
-    ``given_ms`` is None for a verdict from before statechart 5.
+    ``current`` says that ``commit`` is the task's latest submission. ``given_ms`` is None for a verdict from before
+    statechart 5.
     """
 
     attempt: int
@@ -326,7 +338,7 @@ def build_task_view(source: BoardViewSource, name: str) -> Sliced[TaskView]:
         actions=[
             each
             for each in list_task_actions(task)
-            if not (each is PageActionName.APPROVE and _is_approved(name, source))
+            if not (each is PageActionName.APPROVE and _is_approved_by_council(name, source))
         ],
         to_review=[*needs.list_tasks_with_need(PLAN_REVIEW_NEED), *needs.list_tasks_with_need(REVIEW_NEED)][
             :SHOWN_LINKS_MAX
@@ -352,9 +364,9 @@ def _describe_task_state(name: str, source: BoardViewSource) -> str | None:
             return why
 
 
-def _is_approved(name: str, source: BoardViewSource) -> bool:
-    """Say whether the submission only waits for a council's REVERB."""
-    return isinstance(source.get_task_status(name), Approved)
+def _is_approved_by_council(name: str, source: BoardViewSource) -> bool:
+    """Return whether the task's submission has enough approvals, and only waits for the council's phase REVERB."""
+    return isinstance(source.get_task_status(name), ApprovedByCouncil)
 
 
 def _build_submission_view(name: str, source: BoardViewSource) -> SubmissionView | None:
@@ -369,7 +381,11 @@ def _build_submission_view(name: str, source: BoardViewSource) -> SubmissionView
         evidence=to_one_line(task.evidence) or None,
         unchanged=not task.commit and task.evidence.startswith(UNCHANGED_EVIDENCE_PREFIX),
         note=replace_hidden_characters(task.note) if is_submitted and task.note else None,
-        holds=[to_sentence_case(to_one_line(each)) for each in task.holds or () if not _is_approved(name, source)],
+        holds=[
+            to_sentence_case(to_one_line(each))
+            for each in task.holds or ()
+            if not _is_approved_by_council(name, source)
+        ],
         unpushed=(unpushed := explain_awaited_push(task)) and to_sentence_case(unpushed),
         remarks=[to_sentence_case(to_one_line(each)) for each in task.remarks or ()],
         findings=list_review_concerns(task),
@@ -403,7 +419,9 @@ def _build_ended_attempt_row(attempt: Attempt) -> AttemptRow:
 
 
 def _build_running_attempt_rows(name: str, source: BoardViewSource) -> Iterator[AttemptRow]:
-    """Yield rows for the attempt that holds the claim, and for the reviews that agents of this process are running."""
+    """Yield the web page's rows for the running attempt at the task ``name``, and for the reviews of that task that
+    this process's agents are running.
+    """
     task = source.board.tasks[name]
 
     def row(role: AttemptRole, agent: str, started_ms: int, usage: Usage) -> AttemptRow:
@@ -427,8 +445,9 @@ def _build_running_attempt_rows(name: str, source: BoardViewSource) -> Iterator[
 
 
 def _convert_legacy_verdicts(task: BoardTask) -> list[PastVerdict]:
-    """Convert the verdicts of a task from before statechart 5, which kept only those on its last submission, and
-    not their times.
+    """Convert the task's current verdicts to ``PastVerdict`` records, for a task from before statechart 5.
+
+    Older statecharts kept only the verdicts on a task's last submission, without their times.
     """
     work = task.commit or task.evidence
     return [PastVerdict(task.claims, work, by, each.verdict, 0, each.reason) for by, each in task.verdicts.items()]

@@ -1,7 +1,9 @@
-"""Builds the view of a project's usage: in total, by day, by agent and by task. `swoosh usage` shows the same.
+"""Builds the web page's view of a project's usage: in total, by day, by agent and by task.
 
-The log keeps totals for the project, for each of the latest days and for each task. The figures of an agent are added
-up from the attempts that the tasks keep; the usage of older attempts is shown as a row of its own.
+`swoosh usage` shows the same data.
+
+The log keeps totals for the project, for each of the latest days and for each task. An agent's figures are added up
+from the attempts that the tasks still record. The usage of older attempts is shown in a separate row.
 """
 
 from __future__ import annotations
@@ -43,14 +45,14 @@ class DayUsage(msgspec.Struct, frozen=True):
 
 
 class AgentUsage(msgspec.Struct, frozen=True):
-    """Holds the usage of all agents with one name."""
+    """Holds the combined token usage and cost of all agents that have the name ``agent``."""
 
     agent: str
     used: UsageSummary
 
 
 class TaskUsage(msgspec.Struct, frozen=True):
-    """Holds a task's usage, and how much of its budget that is."""
+    """Holds a task's token usage and cost, and how much of the task's budget they consume."""
 
     task: TaskLink
     used: UsageSummary
@@ -92,7 +94,10 @@ class UsageView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def compute_todays_usage(source: BoardViewSource) -> tuple[UsageSummary, BudgetUse | None]:
-    """Return today's usage, and how much of the day's budget that is."""
+    """Return the project's usage today, and how much of the daily budget it consumes.
+
+    The second value is None if no daily budget is set.
+    """
     total, running = (
         budgets.get_day_usage(source.snapshot.usage, source.now_ms),
         source.get_tasks_in_state(TaskState.CLAIMED).values(),
@@ -101,9 +106,9 @@ def compute_todays_usage(source: BoardViewSource) -> tuple[UsageSummary, BudgetU
 
 
 class DaySummary(msgspec.Struct, frozen=True):
-    """Summarizes today's usage for the top bar, such as "Today so far" and "$2.63 of $10.00".
+    """Summarizes today's usage for the web page's top bar, such as "Today so far" and "$2.63 of $10.00".
 
-    ``hint`` says what is left out.
+    ``hint`` says which usage the figure may not include.
     """
 
     label: str
@@ -112,9 +117,10 @@ class DaySummary(msgspec.Struct, frozen=True):
 
 
 def build_day_summary(source: BoardViewSource) -> DaySummary:
-    """Build the summary of today's usage.
+    """Build the summary of today's usage for the web page's top bar.
 
-    Running attempts report late, so they add "so far". Only ended attempts without a report add "at least".
+    Running attempts report their usage late, so while there are any, the label is "Today so far". The figure gets the
+    words "at least" if an attempt has ended without reporting its usage.
     """
     total, running = (
         budgets.get_day_usage(source.snapshot.usage, source.now_ms),
@@ -133,7 +139,7 @@ def build_day_summary(source: BoardViewSource) -> DaySummary:
 
 
 def build_task_budget_view(rules: TaskRules) -> TaskBudget | None:
-    """Describe the budget that applies to each task. Return None if there is none."""
+    """Describe the per-task budget in ``rules`` for the web page. Return None if no such budget is set."""
     budget = rules.task_budget
     return (
         TaskBudget(budget.tokens, budget.cost_micros, format_budget_limit(budget), format_budget_setting(budget))
@@ -217,9 +223,10 @@ def _sum_attempt_usage(attempts: Sequence[Attempt]) -> UsageTotal:
 
 
 def _compute_discarded_attempt_usage(task: BoardTask, whole: UsageTotal) -> UsageTotal:
-    """Compute a task's usage besides that of its kept and running attempts.
+    """Compute the usage of the old attempts that ``task`` no longer records individually.
 
-    A figure that only those attempts have reported is unknown.
+    Subtract the usage of its recorded and running attempts from its total ``whole``. Tokens or cost are unknown if none
+    of the old attempts has reported them.
     """
     kept = budgets.summed([_sum_attempt_usage(task.attempts or ()), UsageTotal(task.so_far or Usage())])
     attempts, left = whole.attempts - kept.attempts, budgets.growth(kept.usage, whole.usage)

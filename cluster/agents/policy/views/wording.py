@@ -1,6 +1,7 @@
-"""Says why a task waits in the page's wording: in sentences, and without facts that a badge beside them already shows.
+"""Says why a task waits in the web page's wording: in sentences, and without the facts that the task's badges already
+show.
 
-``status`` has the same facts as phrases, which the terminal joins into one line.
+The package ``status`` has the same facts as phrases, which the terminal joins into one line.
 """
 
 from __future__ import annotations

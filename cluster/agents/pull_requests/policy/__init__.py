@@ -1,4 +1,6 @@
-"""Decides what a pull request must contain, what SWOOSH writes there, and what follows from it. These modules are pure.
+"""Decides what a pull request must contain, what SWOOSH writes there, and what its events mean for its task.
 
-delivery.py decides for the deliveries, and decision.py for the watcher.
+These modules are pure.
+
+delivery.py decides how pull requests are opened and updated, and decision.py decides what the watcher does.
 """

@@ -1,7 +1,8 @@
 """Turns the blockers of a pull request that its agent cannot fix into warnings for people.
 
-The log keeps only a few warnings, and one cause often blocks every pull request. So a failure of the base branch is one
-warning, and only the first few other blocked pull requests get one each.
+The log keeps only a few warnings, and one cause often blocks every pull request. So a failing check on the base branch
+gives a single warning, and of the pull requests that are blocked for other reasons, only the first few get their own
+warning.
 """
 
 from __future__ import annotations
@@ -26,9 +27,9 @@ _RERUN_CHECK_ADVICE = (
 
 @dataclass(frozen=True, slots=True)
 class PullBlockers:
-    """Holds the checks and events that block one pull request.
+    """Holds the CI checks and events that block one pull request.
 
-    ``dequeued`` is its removal from the forge's merge queue.
+    ``dequeued`` is the event of the pull request's removal from the forge's merge queue, if there is one.
     """
 
     pull: ForgePull
@@ -38,7 +39,10 @@ class PullBlockers:
 
 
 def find_pull_blockers(task: BoardTask, request: PullSnapshot) -> PullBlockers | None:
-    """Return the blockers of a pull request, or None if there are none or new work will replace its commits."""
+    """Return the checks and events that block the task's open pull request.
+
+    Return None if nothing blocks it, or if new work is about to replace its commits.
+    """
     if not task.is_delivered or request.pull.state is not PullState.OPEN:
         return None
     checks, dequeued = request.discussion.checks, _find_merge_queue_removal(request)
@@ -48,7 +52,10 @@ def find_pull_blockers(task: BoardTask, request: PullSnapshot) -> PullBlockers |
 
 
 def build_blocker_warnings(blocked: Mapping[str, PullBlockers]) -> Iterator[MergeWarning]:
-    """Yield the warnings for the blocked pull requests of these tasks."""
+    """Yield the merger's warnings about blocked pull requests.
+
+    ``blocked`` maps each task id to the blockers of its pull request.
+    """
     oldest_first = sorted(blocked.items(), key=lambda each: each[1].pull.number)
     if on_base := {name: each for name, each in oldest_first if each.failed_on_base}:
         yield _build_base_failure_warning(on_base)
@@ -60,9 +67,10 @@ def build_blocker_warnings(blocked: Mapping[str, PullBlockers]) -> Iterator[Merg
 
 
 def _find_merge_queue_removal(request: PullSnapshot) -> ForgeEvent | None:
-    """Return the pull request's removal from the forge's merge queue, if that is still relevant.
+    """Return the event that removed the pull request from the forge's merge queue, or None if no such removal is still
+    relevant.
 
-    SWOOSH comments on each new submission, so a removal before its last comment was about other work.
+    SWOOSH comments on each new submission, so a removal before SWOOSH's last comment concerned an earlier submission.
     """
     events = request.discussion.conversation.events
     last = next(

@@ -1,7 +1,8 @@
 """Classifies the commits on the branch of a pull request by who made them.
 
-SWOOSH commits there in the user's name, so the committer does not identify its commits. They have a trailer with their
-own change id instead. A commit that a person has amended no longer matches its trailer, and counts as that person's.
+SWOOSH commits to that branch in the user's name, so the committer does not identify SWOOSH's commits. Instead, each of
+them has a trailer with its own change id. A commit that a person has amended no longer matches its trailer, and counts
+as that person's commit.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import NamedTuple
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
 
 
-class CommitOrigin(Enum):
+class PullCommitOrigin(Enum):
     """Says who made a commit on the branch of a pull request."""
 
     DELIVERED = auto()
@@ -31,18 +32,18 @@ class CommitOrigin(Enum):
 class BranchCommit(NamedTuple):
     """Describes one commit on the branch of a pull request.
 
-    Only a ``DELIVERED`` commit has the ``name`` of a submission.
+    ``name`` refers to the submission for which SWOOSH wrote the commit, and is None unless ``kind`` is ``DELIVERED``.
     """
 
     id: str
     parents: tuple[str, ...]
-    kind: CommitOrigin
+    kind: PullCommitOrigin
     name: SubmissionReference | None = None
 
     @property
     def has_human_work(self) -> bool:
         """Return whether the commit contains a person's work."""
-        return self.kind in (CommitOrigin.PEOPLES, CommitOrigin.EDITED_MERGE)
+        return self.kind in (PullCommitOrigin.PEOPLES, PullCommitOrigin.EDITED_MERGE)
 
 
 @dataclass(frozen=True)
@@ -58,7 +59,9 @@ class PullBranch:
 
     @cached_property
     def dependency_commits(self) -> list[BranchCommit]:
-        """Return the commits of other tasks with which the branch begins."""
+        """These are the commits at the start of the pull request's branch that hold the work of the task's unmerged
+        dependencies.
+        """
         found, later = [], set[str]()
         for each in self.commits:
             if each.name and each.name.task != self.task and later.isdisjoint(each.parents):
@@ -69,12 +72,12 @@ class PullBranch:
 
     @cached_property
     def own_commits(self) -> list[BranchCommit]:
-        """Return the commits that are not those of dependencies.
+        """These are the commits of the pull request's branch that do not belong to the task's dependencies.
 
-        Another task's commit that a person has added counts as that person's.
+        If a person has added a commit of another task, that commit counts as the person's.
         """
         return [
-            BranchCommit(each.id, each.parents, CommitOrigin.PEOPLES)
+            BranchCommit(each.id, each.parents, PullCommitOrigin.PEOPLES)
             if each.name and each.name.task != self.task
             else each
             for each in self.commits

@@ -1,8 +1,8 @@
-"""Decides when the checks of a pull request are read.
+"""Decides when the CI checks of a pull request are read from the forge.
 
 A finished check does not change its pull request's update time, so no list of changed pull requests shows it. The
-checks of a new commit are read often at first, and less often as it ages. All other pull requests take turns, so that
-the cost does not grow with the number of open ones.
+checks of a new commit are read often at first, and less often as the commit ages. All other pull requests take turns,
+so that the cost does not grow with the number of open pull requests.
 """
 
 from __future__ import annotations
@@ -12,16 +12,19 @@ from collections.abc import Sequence
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, MayFail
 
 ROUND_ROBIN_INTERVAL_SECONDS = 55.0
-"""Pull requests take turns at this interval.
+"""At this interval, the CI checks of one more open pull request are read, in rotation.
 
-It is a little below the longest time between two polls, so that each such poll includes a turn.
+The interval is a little below the longest time between two polls of the forge, so that each such poll reads one pull
+request's checks.
 """
 _SECONDS_MIN, _TO_APPEAR_SECONDS, _RUNNING_SECONDS_MAX = 5.0, 300.0, 3_600.0
 
 
 def compute_next_read_delay(age_seconds: float, checks: Sequence[ForgeCheck]) -> float | None:
-    """Return the seconds until the checks of a commit of this age should be read again, or None if it can wait for
-    its regular turn.
+    """Return the number of seconds until the CI ``checks`` of a commit that is ``age_seconds`` old should be read
+    again.
+
+    Return None if the commit's pull request can wait for its turn in the regular rotation.
     """
     if any(each.state is ForgeCheckState.PENDING or each.may_fail is MayFail.NOT_YET_KNOWN for each in checks):
         return max(_SECONDS_MIN, age_seconds / 4) if age_seconds < _RUNNING_SECONDS_MAX else None
@@ -29,6 +32,9 @@ def compute_next_read_delay(age_seconds: float, checks: Sequence[ForgeCheck]) ->
 
 
 def estimate_commit_age_seconds(checks: Sequence[ForgeCheck], now_ms: int) -> float:
-    """Estimate a commit's age for a helper that has just started, as the age of its newest running check."""
+    """Estimate the age of a pull request's commit as the age of its newest running CI check.
+
+    A merger that has just started needs the estimate, since it has not seen when the commit was pushed.
+    """
     ages = [(now_ms - each.at_ms) / 1000 for each in checks if each.state is ForgeCheckState.PENDING]
     return max(0.0, min(ages, default=_RUNNING_SECONDS_MAX))

@@ -18,18 +18,19 @@ _PROBLEM_CHECK_STATES = (ForgeCheckState.FAILED, ForgeCheckState.STOPPED, ForgeC
 
 @dataclass(frozen=True, slots=True)
 class BaselineChecks:
-    """Holds the checks of the commits that a pull request is built on.
+    """Holds the CI checks of the commits that a pull request is built on.
 
     Attributes:
-        base: has the checks of the newest commits of the base branch, the newest first.
-        dependencies: has the checks of the open pull requests whose work it includes.
+        base: It holds the checks of the base branch's newest commits, newest first.
+        dependencies: It holds the checks of the open pull requests whose work this pull request includes.
     """
 
     base: Sequence[Sequence[ForgeCheck]] = ()
     dependencies: Sequence[ForgeCheck] = ()
 
     def get_state_on_base(self, name: str) -> ForgeCheckState | None:
-        """Return the newest result of a check on the base branch, or pending if it has none but is running.
+        """Return the newest result of the CI check ``name`` on the base branch, or ``PENDING`` if the check is running
+        and has no result yet.
 
         Return None if the base branch has no such check.
         """
@@ -80,9 +81,10 @@ def select_counted_failures(checks: Sequence[ForgeCheck], rules: BranchRules) ->
 
 
 def classify_unpassed_checks(checks: Sequence[ForgeCheck], rules: BranchRules, below: BaselineChecks) -> UnpassedChecks:
-    """Classify the checks of a commit that count and have not passed.
+    """Group the relevant CI ``checks`` that a pull request has not passed by cause, comparing them with the baseline
+    checks in ``below``.
 
-    A failure that a dependency shares is left to that dependency's agent.
+    Leave out a check that also fails in a dependency's pull request, since that dependency's agent must fix it.
     """
     failed, failed_on_base = [], []
     held_up = [each for each in checks if _is_check_stalled(each, checks) and _is_counted_check(each, checks, rules)]
@@ -113,16 +115,16 @@ def _list_possible_causes(check: ForgeCheck, checks: Sequence[ForgeCheck]) -> li
 
 def _is_counted_check(check: ForgeCheck, checks: Sequence[ForgeCheck], rules: BranchRules) -> bool:
     if not rules.required_checks or rules.may_require_other_checks:
-        return check.may_fail is MayFail.NO or rules.requires(check.name)
+        return check.may_fail is MayFail.NO or rules.is_check_required(check.name)
     if check.is_workflow:  # its jobs have no names yet, so it counts if a required one is missing
         return not {each.name for each in checks}.issuperset(rules.required_checks)
-    return rules.requires(check.name)
+    return rules.is_check_required(check.name)
 
 
 def _is_check_stalled(check: ForgeCheck, checks: Sequence[ForgeCheck]) -> bool:
-    """Return whether a check waits for approval, or was stopped and has no later run.
+    """Return whether the CI ``check`` waits for approval, or was stopped and has no later run among ``checks``.
 
-    A run is often cancelled in favour of a later one.
+    A later run matters because CI often cancels a run in favour of a newer run.
     """
     if check.state is ForgeCheckState.STOPPED:
         return not any(each.name == check.name and each.at_ms > check.at_ms for each in checks)

@@ -1,7 +1,8 @@
 """Decides what to do about a difference between a task and its pull request.
 
-``decide_pull_action`` returns one action. The driver carries it out, reads again and asks again, until no action is
-left. Each action leaves a state from which the next one follows, so a driver may die between any two.
+``decide_pull_action`` returns one action. The driver carries the action out, reads the task and the pull request again,
+and asks again, until no action is left. Each action leaves a state from which the next action follows, so a driver may
+die between any two actions.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from cluster.agents.forges.policy.comments import parse_marker
+from cluster.agents.forges.policy.comments import parse_comment_marker
 from cluster.agents.forges.policy.items import ForgeComment, ForgeEvent, ForgeEventKind, ForgePull
 from cluster.agents.policy.status.task_status import EndedWithQuestion, derive_awaiting_input_status
 from cluster.agents.pull_requests.policy import description
@@ -26,16 +27,17 @@ from cluster.agents.pull_requests.policy.feedback import (
 from swoosh.state import BoardTask, Delivery, PullContent, PullRequest, PullState, SteeringAction, TaskState
 
 _OWN_CLOSE_WINDOW_MS = 60_000
-"""A pull request counts as closed by SWOOSH if it was closed within this time after SWOOSH's comment announcing
-that.
+"""A pull request counts as closed by SWOOSH if it was closed within this many milliseconds after SWOOSH's comment
+that announced the closing.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class RecordDelivery:
-    """Tells the driver to record that the pull request has this submission, and whether it is closed.
+    """Tells the driver to record on the board that a task's pull request contains the submission ``commit``, and
+    whether the pull request is ``closed``.
 
-    The other fields are as in ``PullRequest``.
+    ``content`` and ``altered`` have the same meaning as in ``PullRequest``.
     """
 
     commit: str
@@ -51,9 +53,10 @@ class ReportMerge:
 
 @dataclass(frozen=True, slots=True)
 class RequestChanges:
-    """Tells the driver to reject the accepted submission, which counts as a failed attempt.
+    """Tells the driver to reject a task's accepted submission because of feedback at its pull request, which counts as
+    a failed attempt.
 
-    ``by`` is a login, or the name of a check.
+    ``by`` is the reviewer's login at the forge, or the name of a failed CI check.
     """
 
     by: str
@@ -69,8 +72,9 @@ class DeclineTask:
 
 @dataclass(frozen=True, slots=True)
 class ReopenTask:
-    """Tells the driver to reopen the task and count a failed attempt, because its pull request was closed and the
-    delivery rule says so.
+    """Tells the driver to reopen a task and count a failed attempt.
+
+    This happens if the task's pull request was closed and the project's delivery rule reopens such tasks.
     """
 
     reason: str
@@ -78,7 +82,9 @@ class ReopenTask:
 
 @dataclass(frozen=True, slots=True)
 class SteerFromPull:
-    """Tells the driver to pass on a message or an answer, to retry the task, or only to mark events as handled."""
+    """Tells the driver to apply a person's input at a pull request to its task: pass on a message or an answer,
+    retry the task, or only mark the events as handled.
+    """
 
     action: SteeringAction
     by: str
@@ -86,8 +92,10 @@ class SteerFromPull:
 
 
 @dataclass(frozen=True, slots=True)
-class PostComment:
-    """Tells the driver to add a comment to the pull request, unless it already has one with this marker."""
+class PostPullComment:
+    """Tells the driver to add a comment to a pull request, unless the pull request already has a comment with the
+    hidden ``marker``.
+    """
 
     marker: str
     text: str
@@ -99,7 +107,14 @@ class ClosePull:
 
 
 PullAction = (
-    RecordDelivery | ReportMerge | RequestChanges | DeclineTask | ReopenTask | SteerFromPull | PostComment | ClosePull
+    RecordDelivery
+    | ReportMerge
+    | RequestChanges
+    | DeclineTask
+    | ReopenTask
+    | SteerFromPull
+    | PostPullComment
+    | ClosePull
 )
 
 
@@ -107,9 +122,8 @@ PullAction = (
 class PullSnapshot:
     """Holds a pull request and its discussion as the forge shows them.
 
-    ``posted`` has the markers of comments that the forge may not show yet.
-
-    ``unrecorded`` is set if the pull request has the task's newest submission, although the log does not say so yet.
+    ``posted`` holds the hidden markers of SWOOSH's comments that the forge may not show yet. ``unrecorded`` is set if
+    the pull request contains the task's newest submission, although the log does not say so yet.
     """
 
     pull: ForgePull
@@ -119,16 +133,25 @@ class PullSnapshot:
 
     @property
     def own_comments(self) -> list[ForgeComment]:
-        """Return SWOOSH's own comments. A stranger's copy of a marker does not count."""
-        comments = self.discussion.conversation.comments
-        return [each for each in comments if each.by in self.discussion.writers and parse_marker(each)]
+        """These are the comments that SWOOSH has posted on the pull request.
 
-    def has_comment(self, post: PostComment) -> bool:
+        They are recognized by their hidden marker, and only if their author has write access, since a stranger could
+        copy a marker.
+        """
+        comments = self.discussion.conversation.comments
+        return [each for each in comments if each.by in self.discussion.writers and parse_comment_marker(each)]
+
+    def has_comment(self, post: PostPullComment) -> bool:
         """Return whether this comment has already been posted."""
-        return post.marker in self.posted or any(parse_marker(each) == post.marker for each in self.own_comments)
+        return post.marker in self.posted or any(
+            parse_comment_marker(each) == post.marker for each in self.own_comments
+        )
 
     def find_last_state_change(self, kind: ForgeEventKind) -> ForgeEvent | None:
-        """Return the event that last closed or reopened the pull request if it is of this kind, and otherwise None."""
+        """Return the event that last closed or reopened the pull request if that event has the given ``kind``.
+
+        Otherwise return None.
+        """
         events = self.discussion.conversation.events
         latest = [each for each in events if each.kind in (ForgeEventKind.CLOSED, ForgeEventKind.REOPENED)][-1:]
         return next((each for each in latest if each.kind is kind), None)
@@ -145,11 +168,12 @@ def should_watch_pull(task: BoardTask) -> bool:
 def decide_for_unrecorded_pull(
     name: str, task: BoardTask, pull: ForgePull, base: str
 ) -> RecordDelivery | ClosePull | None:
-    """Decide what to do about a pull request from the task's branch that SWOOSH has opened but the log does not know.
+    """Decide whether to record or close a pull request that SWOOSH has opened from the task's branch but that the log
+    does not know.
 
-    An earlier release may have opened it, or a helper that died afterwards. For an accepted submission, the delivery
-    finds it. Gitea also lets two helpers open one each at the same moment, in which case the one that was recorded
-    first stays.
+    An earlier release may have opened it, or a merger that died before recording it. Gitea also lets two mergers open a
+    pull request each at the same moment; the pull request that was recorded first then stays. Return None if nothing is
+    to be done here, as for an accepted submission, whose delivery finds the pull request by itself.
     """
     record = task.pull_request
     if pull.state != PullState.OPEN or pull.is_from_fork or pull.base != base or not task.commit or task.removed:
@@ -186,9 +210,10 @@ def decide_pull_action(task: BoardTask, delivery: Delivery, request: PullSnapsho
 def describe_recorded_action(
     name: str, step: RequestChanges | DeclineTask | ReopenTask | SteerFromPull, pull: ForgePull
 ) -> str | None:
-    """Return the message that a helper prints after it has recorded this action.
+    """Return the message that a merger prints after it has recorded ``step``, an action caused by a task's pull
+    request.
 
-    Return None if its effect is shown anyway, or it has none.
+    Return None if the action has no effect, or if its effect is reported elsewhere.
     """
     match step:
         case RequestChanges(by):
@@ -203,10 +228,10 @@ def describe_recorded_action(
 
 
 def _decide_for_merged_pull(record: PullRequest, request: PullSnapshot) -> PullAction:
-    """Decide what to record for a merged pull request.
+    """Decide what to record on the board for a pull request that the forge has merged.
 
-    The log may lag, because a helper can die between its push and its proposal, and can miss that the pull request was
-    reopened.
+    The log's ``record`` may need an update first, because a merger can die between its push and its proposal, and can
+    miss that the pull request was reopened.
     """
     return request.unrecorded or (ReportMerge() if record.state == PullState.OPEN else RecordDelivery(record.commit))
 
@@ -223,7 +248,7 @@ def _decide_for_newly_closed_pull(
     if not delivery.reopens:
         who = format_actor_name(closing.by) if closing else "somebody"
         why = bundle_remarks(f"{who} closed its pull request without merging it: {request.pull.url}", new_remarks)
-        if closing and task.has_handled(closing.id, closing.at_ms) and task.state == TaskState.STUCK:
+        if closing and task.has_handled_event(closing.id, closing.at_ms) and task.state == TaskState.STUCK:
             return RecordDelivery(record.commit, closed=True)
         return DeclineTask(_add_event_to_bundle(task, why, closing))
     reason = f"its pull request was closed and not merged: {request.pull.url}"
@@ -235,15 +260,19 @@ def _decide_for_newly_closed_pull(
 
 
 def _was_closed_by_swoosh(closing: ForgeEvent | None, request: PullSnapshot) -> bool:
-    """Return whether SWOOSH itself closed the pull request, for a dropped task that has been retried since."""
-    notices = [each for each in request.own_comments if description.is_drop_notice_marker(parse_marker(each))]
+    """Return whether SWOOSH itself closed the pull request because its task was dropped.
+
+    The task may have been retried since.
+    """
+    notices = [each for each in request.own_comments if description.is_drop_notice_marker(parse_comment_marker(each))]
     return closing is not None and any(0 <= closing.at_ms - each.at_ms <= _OWN_CLOSE_WINDOW_MS for each in notices)
 
 
 def _decide_for_already_closed_pull(task: BoardTask, request: PullSnapshot) -> PullAction | None:
-    """Pass on remarks at a pull request that is recorded as closed.
+    """Return the action that passes new comments on a closed pull request to the task's agent, or None if there are no
+    new comments.
 
-    People often explain only after closing, so even plain comments are passed on.
+    People often explain their reasons only after closing, so even comments that ask for nothing are passed on.
     """
     new_remarks = collect_new_remarks(task, request.discussion)
     if task.state not in (TaskState.OPEN, TaskState.CLAIMED, TaskState.STUCK) or not new_remarks:
@@ -255,7 +284,7 @@ def _decide_for_reopened_pull(task: BoardTask, record: PullRequest, request: Pul
     event = request.find_last_state_change(ForgeEventKind.REOPENED)
     if event is None:
         return None
-    may_retry = event.by in request.discussion.writers and not task.has_handled(event.id, event.at_ms)
+    may_retry = event.by in request.discussion.writers and not task.has_handled_event(event.id, event.at_ms)
     if may_retry and task.state in (TaskState.STUCK, TaskState.DROPPED):
         heading = f"{format_actor_name(event.by)} reopened its pull request: {request.pull.url}"
         feedback_bundle = bundle_remarks(heading, collect_new_remarks(task, request.discussion))
@@ -265,7 +294,7 @@ def _decide_for_reopened_pull(task: BoardTask, record: PullRequest, request: Pul
 
 def _decide_for_open_pull(task: BoardTask, record: PullRequest, request: PullSnapshot) -> PullAction | None:
     if task.state in (TaskState.DROPPED, TaskState.MERGED):
-        notice = PostComment(
+        notice = PostPullComment(
             *(
                 description.build_drop_notice
                 if task.state == TaskState.DROPPED
@@ -289,16 +318,17 @@ def _decide_for_open_pull(task: BoardTask, record: PullRequest, request: PullSna
             feedback[0].by, bundle_remarks(_format_feedback_heading(request), new_remarks, lines_apart=True)
         )
     if task.state == TaskState.STUCK and not request.has_comment(
-        notice := PostComment(*description.build_stuck_notice(task))
+        notice := PostPullComment(*description.build_stuck_notice(task))
     ):
         return notice
     return None
 
 
 def _decide_for_command(task: BoardTask, request: PullSnapshot, said: Sequence[FeedbackRemark]) -> SteerFromPull | None:
-    """Return the action for a retry or an answer among the remarks, or None.
+    """Return the action for the first ``/swoosh`` command in ``said`` that retries the task or answers its agent's
+    question, or None.
 
-    A retry of a task that is not stuck must not take effect later.
+    If the task is not stuck, a bare retry command is only marked as handled, so that it cannot take effect later.
     """
     is_stuck = task.state == TaskState.STUCK
     for each in said:
@@ -315,14 +345,14 @@ def _decide_for_command(task: BoardTask, request: PullSnapshot, said: Sequence[F
 
 
 def _was_written_after_question(task: BoardTask, request: PullSnapshot, remark: FeedbackRemark) -> bool:
-    """Return whether the remark was written after the pull request showed the agent's question.
+    """Return whether ``remark`` was written after SWOOSH had posted the agent's question on the pull request.
 
-    An earlier one cannot be its answer.
+    A remark from before the question cannot be the answer.
     """
     if not isinstance(derive_awaiting_input_status(task), EndedWithQuestion):
         return False
     marker = description.build_stuck_notice(task).marker
-    return any(parse_marker(each) == marker and each.at_ms <= remark.at_ms for each in request.own_comments)
+    return any(parse_comment_marker(each) == marker and each.at_ms <= remark.at_ms for each in request.own_comments)
 
 
 def _build_message_action(request: PullSnapshot, said: Sequence[FeedbackRemark]) -> SteerFromPull:
@@ -335,6 +365,6 @@ def _format_feedback_heading(request: PullSnapshot) -> str:
 
 
 def _add_event_to_bundle(task: BoardTask, said: FeedbackBundle, event: ForgeEvent | None) -> FeedbackBundle:
-    if event is None or task.has_handled(event.id, event.at_ms):
+    if event is None or task.has_handled_event(event.id, event.at_ms):
         return said
     return replace(said, events={**said.events, event.id: event.at_ms})

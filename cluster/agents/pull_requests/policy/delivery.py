@@ -1,11 +1,11 @@
-"""Decides what a task's pull request must contain, and how its branch gets there. The drivers supply the facts.
+"""Decides what a task's pull request must contain, and how its branch is updated. The drivers supply the facts.
 
 The branch starts from the base branch, has one commit for each unmerged dependency, and ends with the task's own
 commits.
 
-Without commits by people, the task has one commit, which each submission replaces. With them, a submission is added on
-top if that gives the right files. Otherwise their commits are copied, as `git rebase` does. SWOOSH never writes a merge
-commit there, so every merge style brings the same work.
+If people have pushed no commits to the branch, the task has one commit, which each submission replaces. If they have, a
+submission is added on top if that gives the right files. Otherwise the people's commits are copied, as `git rebase`
+does. SWOOSH never writes a merge commit on the branch, so every merge style of the forge brings the same work.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from cluster.agents.policy.tasks.unmerged_dependencies import (
     list_unmerged_dependencies,
 )
 from cluster.agents.policy.text import format_name_list, format_path_list, to_short_line
-from cluster.agents.pull_requests.policy.branch import BranchCommit, CommitOrigin, PullBranch
+from cluster.agents.pull_requests.policy.branch import BranchCommit, PullBranch, PullCommitOrigin
 from swoosh.state import BoardTask, Dependency
 
 
 def is_delivery_due(name: str, tasks: Mapping[str, BoardTask]) -> bool:
-    """Return whether an accepted submission has no pull request yet, or has one that was built with other
-    dependencies.
+    """Return whether the accepted submission of the task ``name`` has no pull request yet, or its pull request was
+    built with different dependencies than the task has now.
     """
     task = tasks[name]
     if not task.is_delivered:
@@ -44,14 +44,16 @@ def is_delivery_due(name: str, tasks: Mapping[str, BoardTask]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Lists the ways in which a branch can receive a submission. The first one that gives the checked files is used.
+    """Lists the ways in which a pull request's branch can receive a submission.
+
+    The first way that gives the checked files is used.
 
     Attributes:
-        keep: is the commit with which the branch already has the submission, on the right dependencies.
-        may_append: says whether one more commit on top may be enough.
-        earlier: are commits whose changes the submission includes. A new branch has copies of those that still apply.
-        later: are commits that people have added to the submission. A new branch must have a copy of each.
-        abandons: says whether a new branch leaves out work that must be saved elsewhere.
+        keep: It is the commit with which the branch already has the submission, on the right dependencies.
+        may_append: It says whether one more commit on top of the branch may be enough.
+        earlier: The submission includes the changes of these commits. A rewritten branch copies those that still apply.
+        later: People have added these commits after the submission. A rewritten branch must have a copy of each.
+        abandons: It says whether a rewritten branch leaves out work that must be saved elsewhere.
     """
 
     keep: str | None = None
@@ -63,7 +65,11 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class HumanCommitObstacle:
-    """The submission cannot be delivered without losing this commit of a person. An agent must combine the two."""
+    """Says that updating a pull request with a submission would lose ``commit``, which a person has pushed to its
+    branch.
+
+    An agent must combine that commit with the submission.
+    """
 
     commit: str
 
@@ -76,9 +82,10 @@ def plan_branch_update(
     *,
     has_request: bool,
 ) -> Plan | HumanCommitObstacle:
-    """Plan how to deliver a task's accepted submission.
+    """Plan how the pull request's ``branch`` receives the task's accepted submission.
 
-    ``in_submission`` are the commits of the branch that the submission contains.
+    ``in_submission`` holds the commits of the branch that the submission contains. Return a ``HumanCommitObstacle`` if
+    a person's commit would be lost.
     """
     latest = find_submission_commit(task, branch)
     included = branch.collect_ancestors(latest.id) if latest else in_submission
@@ -91,13 +98,15 @@ def plan_branch_update(
     wanted = [SubmissionReference.from_commit(each.task, each.commit) for each in dependencies if each.commit]
     is_current = [each.name for each in branch.dependency_commits] == wanted
     has_peoples = any(each.has_human_work for each in before)
-    may_stay = is_current and (has_request or all(each.kind is not CommitOrigin.AGENTS for each in branch.own_commits))
+    may_stay = is_current and (
+        has_request or all(each.kind is not PullCommitOrigin.AGENTS for each in branch.own_commits)
+    )
     copied = (each for each in before if len(each.parents) == 1 and not (each == latest and each.name))
     replaced = task.pull_request.last_pushed_commit if task.pull_request else None
-    unknown = [each for each in after if each.kind is CommitOrigin.AGENTS and branch.tip != replaced]
+    unknown = [each for each in after if each.kind is PullCommitOrigin.AGENTS and branch.tip != replaced]
     return Plan(
         keep=latest.id
-        if latest and may_stay and (latest.kind is not CommitOrigin.AGENTS or task.is_delivered)
+        if latest and may_stay and (latest.kind is not PullCommitOrigin.AGENTS or task.is_delivered)
         else None,
         may_append=may_stay and has_peoples and not added and not latest,
         earlier=tuple(copied) if has_peoples else (),
@@ -118,7 +127,9 @@ def find_submission_commit(task: BoardTask, branch: PullBranch) -> BranchCommit 
 
 @dataclass(frozen=True, slots=True)
 class DependencyConflict:
-    """The work on another task conflicts with the base branch, or with the dependencies before it."""
+    """Says that the work of the dependency ``task`` conflicts in ``files`` with the base branch, or with the
+    dependencies that are applied before it.
+    """
 
     task: str
     files: tuple[str, ...]
@@ -134,8 +145,8 @@ class OwnConflict:
 
 @dataclass(frozen=True, slots=True)
 class TaskFailure:
-    """The task's own work is the cause, as when it fails the check while the base branch with its dependencies
-    passes.
+    """Says that a task's own work keeps it from getting a pull request, for example because the work fails the
+    check while the base branch with its dependencies passes.
     """
 
     reason: str
@@ -145,7 +156,10 @@ DeliveryObstacle = DependencyConflict | OwnConflict | TaskFailure | HumanCommitO
 
 
 def explain_dependency_wait(name: str, obstacle: DeliveryObstacle, dependencies: Sequence[Dependency]) -> str | None:
-    """Return why a task must wait at an obstacle, or None if it goes back to an agent, who can resolve it."""
+    """Return a message that says for which dependency the task ``name`` must wait before it can get its pull request.
+
+    Return None if no dependency is the cause, so that the task goes back to an agent, who can resolve ``obstacle``.
+    """
     if isinstance(obstacle, DependencyConflict):
         return (
             f"{name} waits for its dependency {obstacle.task}, whose work conflicts with the base branch or with "
@@ -169,7 +183,9 @@ class SignatureRule(Enum):
     REQUIRED = auto()
     NOT_REQUIRED = auto()
     UNKNOWN = auto()
-    """The token may not read the branch's rule."""
+    """It is unknown whether signed commits are required, because the forge's token may not read the base branch's
+    rules.
+    """
 
 
 class CommitSigningMode(Enum):
@@ -181,9 +197,10 @@ class CommitSigningMode(Enum):
 
 
 def choose_signing_mode(rule: SignatureRule, settings: SigningSettings) -> CommitSigningMode:
-    """Decide whether to sign the commits.
+    """Decide whether SWOOSH signs the commits of a pull request.
 
-    Nobody may be there to touch a key or type a passphrase, so ``commit.gpgSign`` alone is not enough.
+    Signing may need a person to touch a hardware key or type a passphrase, and nobody may be there. So git's setting
+    ``commit.gpgSign`` alone does not turn signing on.
     """
     if settings.asked is not None:
         return CommitSigningMode.YES if settings.asked else CommitSigningMode.NO
@@ -206,10 +223,11 @@ class MergeCompleteness(Enum):
 
 
 class ReapplyResult(NamedTuple):
-    """Holds the result of applying a change again to the base branch after the merge.
+    """Holds the result of applying a task's change again to the base branch after the forge has merged its pull
+    request.
 
-    ``files`` are the files of the change, ``lacking`` are those that would change again, and ``conflicts`` are those
-    that the base branch has changed in another way.
+    ``files`` are all files of the change. ``lacking`` are the files that applying the change would still modify, and
+    ``conflicts`` are the files that the base branch has changed in a different way.
     """
 
     files: frozenset[str]
@@ -218,10 +236,10 @@ class ReapplyResult(NamedTuple):
 
 
 def classify_merge_completeness(remainder: ReapplyResult, *, has_merge: bool, has_additions: bool) -> MergeCompleteness:
-    """Classify how much of a change was merged.
+    """Classify whether the forge has merged a task's change whole, altered or not at all.
 
-    ``has_merge`` means that the base branch contains the forge's merge, and ``has_additions`` means that people added
-    commits before it.
+    ``remainder`` is the result of applying the change again. ``has_merge`` means that the base branch contains the
+    forge's merge commit, and ``has_additions`` means that people added commits to the pull request before the merge.
     """
     if not (remainder.lacking or remainder.conflicts):
         return MergeCompleteness.ALTERED if has_additions else MergeCompleteness.WHOLE

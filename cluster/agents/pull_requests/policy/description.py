@@ -29,7 +29,11 @@ from swoosh.state import BoardTask, PullRequest, WaitCause
 _TITLE_CHARS, _TASK_CHARS, _REASON_CHARS = 160, 8_000, 1_000
 _REVIEW_POINTS_CHARS_MAX = 8_000
 _SECTION_CHARS_MAX = 60_000
-"""GitHub refuses a description of more than 65,536 characters, and people may add to it."""
+"""SWOOSH's section of a pull request's description leaves out the receipt if it would be longer than this many
+characters.
+
+GitHub refuses a description of more than 65,536 characters, and people may add their own text.
+"""
 _SECTION_BEGIN_MARKER = "<!-- swoosh:task {name} - SWOOSH rewrites this part. Write above or below it. -->"
 _SECTION_END_MARKER = "<!-- swoosh:end -->"
 _SECTION_PATTERN = re.compile(rf"<!-- swoosh:task [^>]*-->.*?{_SECTION_END_MARKER}", re.DOTALL)
@@ -41,13 +45,13 @@ _FEEDBACK_INSTRUCTIONS = (
 
 
 class DeliveryEvidence(NamedTuple):
-    """Describes how a submission was reviewed and checked before its delivery.
+    """Describes how a submission was reviewed and checked before it got its pull request.
 
     Attributes:
-        names: has the name of each principal that approved it.
-        base: is the commit into which it was merged for the check.
-        command: is the check command without secrets, or None if the project has none.
-        receipt: is the signed commit message for that merge, which is stored with the receipts.
+        names: It maps each principal that approved the submission to its name.
+        base: It is the commit into which the submission was merged for the check.
+        command: It is the check command without secrets, or None if the project has no check.
+        receipt: It is the signed commit message for that merge, which is stored with the receipts.
     """
 
     names: Mapping[str, str]
@@ -65,9 +69,9 @@ class SignedMerge(NamedTuple):
 
 
 class PullNotice(NamedTuple):
-    """Holds a comment that SWOOSH posts at a pull request.
+    """Holds a comment that SWOOSH posts on a pull request.
 
-    Its ``marker`` is the same whenever it is written for the same occasion.
+    The hidden ``marker`` identifies the occasion of the comment, so that the same comment is not posted twice.
     """
 
     marker: str
@@ -86,7 +90,9 @@ def build_description_section(
     dependencies: Mapping[str, BoardTask],
     merge: SignedMerge | None,
 ) -> str:
-    """Build SWOOSH's section of the description, for the task's accepted submission and its unmerged dependencies."""
+    """Build SWOOSH's section of a pull request's description, which describes the task's accepted submission and
+    lists its unmerged ``dependencies``.
+    """
     start = [
         _SECTION_BEGIN_MARKER.format(name=name),
         *_format_dependencies_section(dependencies),
@@ -101,26 +107,34 @@ def build_description_section(
 
 
 def replace_description_section(description: str, own: str) -> str:
-    """Return the description with ``own`` as SWOOSH's section. Everything that people have written around it stays."""
+    """Return a pull request's ``description`` with SWOOSH's section replaced by ``own``.
+
+    Keep everything that people have written around the section.
+    """
     if _SECTION_PATTERN.search(description):
         return _SECTION_PATTERN.sub(lambda _: own, description, count=1)
     return f"{description.rstrip()}\n\n{own}".lstrip()
 
 
 def is_description_for_task(name: str, description: str) -> bool:
-    """Return whether SWOOSH wrote this description for the task. Earlier releases wrote only trailers."""
+    """Return whether SWOOSH wrote the pull request ``description`` for the task ``name``.
+
+    Recognize both the hidden marker and the ``Task:`` trailer, which is all that earlier releases wrote.
+    """
     return f"<!-- swoosh:task {name} " in description or f"Task: {name}" in description.splitlines()
 
 
 def lists_dependencies(description: str) -> bool:
-    """Return whether SWOOSH wrote this description for a pull request that must wait for others."""
+    """Return whether a pull request's ``description`` has SWOOSH's list of other pull requests that must be merged
+    first.
+    """
     return _DEPENDENCIES_HEADING in description.splitlines()
 
 
 def build_update_notice(task: BoardTask) -> PullNotice:
-    """Build the comment for a pull request that has received a new submission.
+    """Build the comment that announces a new submission on a pull request.
 
-    Its summary may answer people's questions.
+    The comment quotes the agent's summary, which may answer the reviewers' questions.
     """
     summary = f"\n\n{format_safe_block_quote(task.note)}" if task.note.strip() else ""
     return PullNotice(
@@ -184,12 +198,14 @@ def build_duplicate_notice(recorded: PullRequest) -> PullNotice:
 
 
 def build_stranger_notice() -> PullNotice:
-    """Build the comment for closing a pull request that somebody without rights has opened from a task's branch."""
+    """Build the comment with which SWOOSH closes a pull request that somebody without write access has opened from
+    a task's branch.
+    """
     return PullNotice("stranger", "SWOOSH has closed this request, because it opens the one for this branch itself.")
 
 
 def is_drop_notice_marker(marker: str | None) -> bool:
-    """Return whether this is the marker of a comment from ``build_drop_notice``."""
+    """Return whether ``marker`` identifies the comment with which SWOOSH closes the pull request of a dropped task."""
     return marker is not None and marker.startswith(_DROP_MARKER_PREFIX)
 
 
@@ -245,9 +261,10 @@ def _iter_description_paragraphs(name: str, task: BoardTask, evidence: DeliveryE
 
 
 def _format_receipt_section(merge: SignedMerge | None) -> Iterator[str]:
-    """Yield the paragraphs with the receipt, which programs read.
+    """Yield the paragraphs of a pull request's description that contain the receipt, for programs to read.
 
-    It is indented, so that a squash whose message is the description has no receipt line.
+    The receipt is indented, so that it does not count as a receipt line if the forge uses the description as the
+    message of a squash commit.
     """
     if merge:
         yield "<details><summary>Receipt</summary>"

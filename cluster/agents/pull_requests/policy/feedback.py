@@ -1,8 +1,8 @@
-"""Turns the comments, reviews and failed checks at a pull request into text for the agent.
+"""Turns the comments, reviews and failed CI checks at a pull request into text for the agent.
 
-Only comments by people with rights in the repository are passed on, together with the comments that they reply to. All
-text is quoted line by line, so that none can be mistaken for SWOOSH's own. One transition on the board holds a limited
-amount of text, and the rest is left for the next one.
+Only comments by people with write access to the repository are passed on, together with the comments that they reply
+to. All text is quoted line by line, so that it cannot be mistaken for SWOOSH's own words. One transition on the board
+holds a limited amount of text, and the rest is left for the next transition.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from cluster.agents.forges.policy import job_logs
-from cluster.agents.forges.policy.comments import parse_command, parse_marker
+from cluster.agents.forges.policy.comments import parse_comment_command, parse_comment_marker
 from cluster.agents.forges.policy.items import (
     ForgeCheck,
     ForgeComment,
@@ -34,7 +34,9 @@ from swoosh.regions.board.verdicts import QUOTE_CHARS_MAX
 from swoosh.state import BoardTask, LineComment
 
 CHECK_LOGS_MAX = 3
-"""The logs of at most this many failed checks are read. The jobs of a matrix mostly fail for the same reason."""
+"""The logs of at most this many failed CI checks of a pull request are read, since the jobs of a build matrix
+mostly fail for the same reason.
+"""
 _TEXT_CHARS, _CODE_CHARS, _LOG_CHARS, _REMARK_CHARS = 2_600, 400, 2_400, 3_500
 """One remark always fits into one step, beside a heading with the address of the request."""
 _LINE_COMMENTS_CHARS, _REMARKS_MAX = 30_000, 100
@@ -43,12 +45,12 @@ _LINE_COMMENTS_CHARS, _REMARKS_MAX = 30_000, 100
 
 @dataclass(frozen=True, slots=True)
 class PullDiscussion:
-    """Holds everybody's comments, reviews and events at a pull request, and its checks.
+    """Holds all comments, reviews and events at a pull request, and its CI checks.
 
     Attributes:
-        writers: are the participants who have rights in the repository.
-        checks: are the checks that the pull request's newest commit has not passed.
-        logs: has the part of the log with the error for some failed checks, by their id.
+        writers: These are the participants who have write access to the repository.
+        checks: These are the checks that the pull request's newest commit has not passed.
+        logs: It maps the ids of some failed checks to the part of their log that shows the error.
     """
 
     conversation: ForgeConversation = field(default_factory=ForgeConversation)
@@ -59,7 +61,7 @@ class PullDiscussion:
 
 
 class RemarkIntent(Enum):
-    """Says what a remark asks the agent to do."""
+    """Says what a comment, a review or a failed check at a pull request asks the agent to do."""
 
     NOTHING = auto()
     """The remark asks for nothing, and is only passed on with the next feedback."""
@@ -71,9 +73,10 @@ class RemarkIntent(Enum):
 
 @dataclass(frozen=True, slots=True)
 class FeedbackRemark:
-    """Holds a comment, a review or a failed check that the agent has not received yet.
+    """Holds a comment, a review or a failed CI check at a pull request that the agent has not received yet.
 
-    ``text`` says who wrote what. ``words`` is only the text of a command, and ``line`` is a comment on the code.
+    ``text`` is the wording for the agent, and says who wrote what. For a ``/swoosh`` command, ``words`` is the text
+    after the command. For a comment on the code, ``line`` holds its location and text.
     """
 
     id: str
@@ -87,7 +90,10 @@ class FeedbackRemark:
 
 @dataclass(frozen=True, slots=True)
 class FeedbackBundle:
-    """Holds the remarks that go into one transition, with the id and time of each."""
+    """Holds the feedback from a pull request that is sent to the board in one transition.
+
+    ``events`` maps the id of each included comment, review or check to its time.
+    """
 
     text: str
     events: dict[str, int]
@@ -95,9 +101,9 @@ class FeedbackBundle:
 
 
 def collect_unverified_authors(conversation: ForgeConversation, reviews: ForgeReviews) -> set[str]:
-    """Collect the participants whose rights must be looked up.
+    """Collect the participants of a pull request whose write access must still be looked up at the forge.
 
-    For some reviewers, the forge has already confirmed them.
+    Leave out the reviewers whose access the forge has already confirmed in ``reviews``.
     """
     reopening = [each for each in conversation.events if each.kind is ForgeEventKind.REOPENED]
     lists = (reopening, conversation.comments, reviews.reviews, reviews.comments)
@@ -105,17 +111,20 @@ def collect_unverified_authors(conversation: ForgeConversation, reviews: ForgeRe
 
 
 def collect_confirmed_writers(reviews: ForgeReviews) -> set[str]:
-    """Collect the reviewers who have rights according to the forge."""
+    """Collect the authors of ``reviews`` whom the forge has marked as having write access to the repository."""
     return {each.by for each in reviews.reviews if each.by_writer}
 
 
 def list_unreported_failed_checks(task: BoardTask, checks: UnpassedChecks) -> list[ForgeCheck]:
     """List the checks that the work has broken, and that the agent has not been told about."""
-    return [each for each in checks.failed if not task.has_handled(each.id, each.at_ms)]
+    return [each for each in checks.failed if not task.has_handled_event(each.id, each.at_ms)]
 
 
 def collect_new_remarks(task: BoardTask, discussion: PullDiscussion) -> list[FeedbackRemark]:
-    """Collect the remarks by people with rights that the agent has not received yet, oldest first."""
+    """Collect the pull request's comments and reviews that the agent has not received yet, oldest first.
+
+    Include only those by people with write access to the repository.
+    """
     return sorted(_iter_new_remarks(task, discussion), key=lambda each: each.at_ms)
 
 
@@ -128,7 +137,8 @@ def build_failure_remarks(task: BoardTask, discussion: PullDiscussion) -> list[F
 
 
 def bundle_remarks(heading: str, given: Sequence[FeedbackRemark], *, lines_apart: bool = False) -> FeedbackBundle:
-    """Combine as many remarks as fit into one transition, beginning with those that ask for something.
+    """Combine as many of the pull request remarks in ``given`` as fit into one transition, beginning with the remarks
+    that ask for something.
 
     With ``lines_apart``, comments on the code are not part of the text, since the transition has a separate input for
     them.
@@ -157,11 +167,11 @@ def _iter_new_remarks(task: BoardTask, discussion: PullDiscussion) -> Iterator[F
     writers, reviews = discussion.writers, discussion.reviews
 
     def is_new(said: ForgeComment | ForgeReview | ReviewComment) -> bool:
-        return said.by in writers and not task.has_handled(said.id, said.at_ms)
+        return said.by in writers and not task.has_handled_event(said.id, said.at_ms)
 
     comments = [each for each in discussion.conversation.comments if each.text.strip()]
     for comment, earlier in review_threads.pair_with_earlier_comments(
-        comments, lambda each: is_new(each) and parse_marker(each) is None
+        comments, lambda each: is_new(each) and parse_comment_marker(each) is None
     ):
         yield _convert_comment_to_remark(comment, earlier, writers)
     for review in reviews.reviews:
@@ -175,7 +185,7 @@ def _iter_new_remarks(task: BoardTask, discussion: PullDiscussion) -> Iterator[F
 def _convert_comment_to_remark(
     comment: ForgeComment, earlier: Sequence[ForgeComment], writers: frozenset[str]
 ) -> FeedbackRemark:
-    command, weight, does, words = parse_command(comment), RemarkIntent.NOTHING, "comments", ""
+    command, weight, does, words = parse_comment_command(comment), RemarkIntent.NOTHING, "comments", ""
     if command:
         words = _sanitize_text(command.text)[: limits.TEXT_CHARS_MAX]
         weight = RemarkIntent.RETRY if command.is_retry else RemarkIntent.COMMAND if words else RemarkIntent.NOTHING
@@ -186,7 +196,10 @@ def _convert_comment_to_remark(
 
 
 def _convert_review_to_remark(review: ForgeReview, reviews: Sequence[ForgeReview]) -> FeedbackRemark:
-    """Convert a review to a remark. It asks for nothing once its author has approved."""
+    """Convert a pull request's ``review`` to a remark for the agent.
+
+    The remark asks for no change if the review's author has approved the pull request in this or a later review.
+    """
     approvals = (each for each in reviews if (each.by, each.kind) == (review.by, ReviewKind.APPROVED))
     is_approved = any(reviews.index(each) >= reviews.index(review) for each in approvals)
     does = {ReviewKind.APPROVED: "approves", ReviewKind.CHANGES_REQUESTED: "requests changes"}
@@ -201,9 +214,10 @@ def _convert_review_to_remark(review: ForgeReview, reviews: Sequence[ForgeReview
 def _convert_line_comment_to_remark(
     comment: ReviewComment, earlier: Sequence[ReviewComment], discussion: PullDiscussion
 ) -> FeedbackRemark:
-    """Convert a comment on the code to a remark.
+    """Convert a pull request's ``comment`` on a line of code to a remark for the agent.
 
-    One that asks for nothing stays in the text, which says so, because the agent must address every ``LineComment``.
+    The agent must address every ``LineComment``. So a comment that asks for no change gets no ``LineComment``, and is
+    passed on only as text that says so.
     """
     file, code = (
         to_short_line(_sanitize_text(comment.file), 240) or "?",
@@ -234,13 +248,14 @@ def _convert_line_comment_to_remark(
 
 
 def _requests_change(comment: ReviewComment, reviews: Sequence[ForgeReview]) -> bool:
-    """Return whether a comment on the code asks for a change.
+    """Return whether ``comment``, a review comment on a line of code, asks for a change.
 
-    One that comes with or before its author's approval does not, unless it is addressed to the agent.
+    A comment that is written with or before its author's approval asks for no change, unless it is a ``/swoosh``
+    command.
     """
     approvals = (each for each in reviews if (each.by, each.kind) == (comment.by, ReviewKind.APPROVED))
     is_optional = comment.is_optional or any(each.at_ms > comment.at_ms for each in approvals)
-    return not is_optional or parse_command(comment) is not None
+    return not is_optional or parse_comment_command(comment) is not None
 
 
 def _describe_commented_lines(comment: ReviewComment) -> str:
@@ -275,7 +290,9 @@ def _convert_failed_check_to_remark(check: ForgeCheck, log: str | None) -> Feedb
 
 
 def _quote_log_excerpt(log: str) -> str:
-    """Quote an excerpt of the log in at most ``_LOG_CHARS`` characters, including the quotation marks of its lines."""
+    """Quote an excerpt of a failed CI check's ``log`` in at most ``_LOG_CHARS`` characters, including the ``>``
+    before each line.
+    """
     chars = _LOG_CHARS
     while len(quotation := format_as_quotation(job_logs.excerpt_log(log, chars))) > _LOG_CHARS:
         chars = chars * 9 // 10
@@ -291,5 +308,5 @@ def _format_attributed_quote(who_does: str, text: str) -> str:
 
 
 def _sanitize_text(text: str, strip: str | None = None) -> str:
-    """Remove secrets and control characters from the text, so that the log accepts it."""
+    """Remove secrets and control characters from ``text``, so that it can be written to the replicated log."""
     return unicodedata.normalize("NFC", SecretScrubber().scrub(text)).strip(strip)

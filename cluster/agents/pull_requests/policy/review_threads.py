@@ -1,8 +1,8 @@
-"""Finds and formats the earlier comments that a reply in a thread refers to.
+"""Finds and formats the earlier comments that a reply in a pull request's thread refers to.
 
-"Please fix this" means nothing without the comment that it answers, and that is often a bot's. A person with rights who
-replies has read the earlier comments, so they are passed on too, marked as not being instructions. Text that somebody
-without rights writes or edits afterwards is not passed on.
+"Please fix this" means nothing without the comment that it answers, which is often written by a bot. A person with
+write access who replies has read the earlier comments, so they are passed on to the agent too, marked as not being
+instructions. Text that somebody without write access writes or edits after the reply is not passed on.
 """
 
 from __future__ import annotations
@@ -20,8 +20,9 @@ C = TypeVar("C", bound=ForgeComment | ReviewComment)
 
 
 def pair_with_earlier_comments(comments: Sequence[C], is_new: Callable[[C], bool]) -> Iterator[tuple[C, list[C]]]:
-    """Yield each comment that ``is_new`` to the agent, with the earlier comments in its thread that no other new
-    comment brings along.
+    """Yield each comment for which ``is_new`` is true, together with the earlier comments of its thread as context.
+
+    An earlier comment is attached only to the first new comment that follows it.
     """
     before: dict[str | None, list[C]] = {}
     for each in comments:
@@ -61,9 +62,10 @@ def format_thread_context(
 
 
 def _compute_length_limit(lengths: list[int], room: int) -> int:
-    """Return the greatest length to which the texts can be cut so that all fit.
+    """Return the greatest length at which texts with the given ``lengths`` can be cut so that together they fit into
+    ``room`` characters.
 
-    Short texts leave their unused room to the others.
+    Texts that are shorter than this limit leave their unused room to the longer texts.
     """
     for done, length in enumerate(sorted(lengths)):
         if length > (share := max(room, 0) // (len(lengths) - done)):

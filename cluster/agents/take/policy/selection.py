@@ -11,14 +11,19 @@ from swoosh.state import BoardTask, MergeQueue, TaskRules, TaskState
 
 
 class OfferedMerge(NamedTuple):
-    """A merge that the user's branch lacks. If there is a ``doubt``, it says why the user may not want the merge."""
+    """Describes a task's merge that the user's branch lacks, and that `swoosh take` could apply.
+
+    ``doubt``, if set, says why the user may not want the merge.
+    """
 
     task: str
     doubt: str | None = None
 
 
 class MergeSelection(NamedTuple):
-    """The positions of the selected merges among those offered, in order, and notes for the user."""
+    """Holds the positions of the merges that `swoosh take` has selected from the offered merges, in order, and
+    notes for the user.
+    """
 
     positions: list[int]
     notes: list[str]
@@ -27,12 +32,13 @@ class MergeSelection(NamedTuple):
 def select_merges(
     offers: Sequence[OfferedMerge], tasks: Mapping[str, BoardTask], named: Sequence[str]
 ) -> MergeSelection:
-    """Select the merges of the ``named`` tasks and their dependencies, or all merges if no task is named.
+    """Select the merges that `swoosh take` applies: those of the ``named`` tasks and their dependencies, or all
+    ``offers`` if no task is named.
 
-    A merge with a doubt is selected only if its task is named.
+    An offer with a ``doubt``, which the user may not want, is selected only if its task is named.
 
     Raises:
-        ValueError: a named task does not exist, or is not merged.
+        ValueError: A named task does not exist, or is not merged.
     """
     offered, needs = dict.fromkeys(each.task for each in offers), _build_dependency_graph(offers, tasks)
     for name in named:
@@ -82,10 +88,10 @@ def find_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) ->
 
 
 def _build_dependency_graph(offers: Sequence[OfferedMerge], tasks: Mapping[str, BoardTask]) -> dict[str, list[str]]:
-    """Return the tasks that must be taken together with each task.
+    """Map each task to the tasks that `swoosh take` must apply together with it.
 
-    These are its dependencies. In addition, a goal needs its tasks, a revert needs the task that it reverts, and a task
-    that was merged again needs that revert.
+    Each task needs its dependencies. In addition, a goal needs its tasks, a revert needs the task that it reverts, and
+    a task that was merged again after a revert needs that revert.
     """
     needs = {name: list(task.after) for name, task in tasks.items()}
     for name, task in tasks.items():
@@ -120,7 +126,10 @@ def _find_reachable(names: Collection[str], edges: Mapping[str, Iterable[str]]) 
 
 
 def has_passed_check(tree: str, rules: TaskRules, queue: MergeQueue, tasks: Mapping[str, BoardTask]) -> bool:
-    """Return whether the latest run of the project's current check on exactly this tree has passed."""
+    """Return whether the latest run of the project's current check on the git ``tree`` has passed.
+
+    Return False if the tree was never checked.
+    """
     checks = (*queue.checks, *(check for task in tasks.values() for check in task.checks or ()))
     commands = rules.check_hash
     runs = [each for each in checks if (each.tree, each.rules) == (tree, commands) and (each.output or not each.passed)]

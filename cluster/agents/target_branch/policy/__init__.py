@@ -1,1 +1,3 @@
-"""Decides what a reset of the target discards, and what becomes of the tasks. These modules are pure."""
+"""Decides what a reset of the target branch discards, and what becomes of the affected tasks. These modules are
+pure.
+"""

@@ -1,4 +1,6 @@
-"""Describes a reset of the target before the user confirms it: what is discarded, and what happens to the tasks."""
+"""Describes a reset of the target branch before the user confirms it: what is discarded, and what happens to the
+tasks.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,8 @@ from swoosh.state import BoardTask, TaskState
 _LINES_SHOWN, _TASKS_NAMED = 20, 10
 
 
-def backup_branch(commit: str) -> str:
-    """Return the name of the branch that preserves a discarded tip of the target."""
+def format_backup_branch_name(commit: str) -> str:
+    """Return the name of the branch that preserves ``commit``, a tip of the target branch that a reset discards."""
     return f"swoosh/discarded/{commit[:12]}"
 
 
@@ -30,14 +32,14 @@ class ResetPlan:
     """Describes what `swoosh target reset` is about to do.
 
     Attributes:
-        commit: the commit to which ``branch`` moves from its current ``tip``.
-        recorded: the target's commit in the log, which the step must name. It is empty if the log has none.
-        discarded: the tips that are given up. If the branch is at one of them, that one is last.
-        missing: the discarded tips that the repository lacks, so that they cannot be backed up.
-        reopened, dropped: the tasks that the target loses.
-        commits: the other commits that the target loses, oldest first.
-        foreign: the lost commits that the log lists as foreign.
-        reverts: the unfinished tasks that were to revert one of the lost tasks, and are dropped.
+        commit: The target ``branch`` moves from its current ``tip`` to this commit.
+        recorded: It is the target's commit in the log, which the reset step must name. It is empty if the log has none.
+        discarded: These tips are given up. If the branch is at one of them, that tip is last.
+        missing: The repository lacks these discarded tips, so they cannot be backed up.
+        reopened, dropped: The target branch loses the work of these tasks.
+        commits: These are the other commits that the target branch loses, oldest first.
+        foreign: These lost commits did not come through the merge queue, according to the log.
+        reverts: These unfinished tasks were to revert one of the lost tasks, and are dropped.
     """
 
     branch: str
@@ -54,8 +56,11 @@ class ResetPlan:
 
     @property
     def backups(self) -> dict[str, str]:
-        """The backup branch of each discarded tip that the repository has, as {branch: commit}."""
-        return {backup_branch(commit): commit for commit in self.discarded if commit not in self.missing}
+        """This maps the name of each backup branch to the discarded tip that it preserves.
+
+        Tips that the repository lacks are left out.
+        """
+        return {format_backup_branch_name(commit): commit for commit in self.discarded if commit not in self.missing}
 
     def to_json(self) -> dict[str, Any]:
         """Return the reset as a dictionary for the command's JSON output."""
@@ -65,10 +70,11 @@ class ResetPlan:
 
 
 def select_tasks_to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, drop: bool) -> set[str]:
-    """Return which of the lost tasks are dropped instead of reopened.
+    """Return which of the ``lost`` tasks, whose work a reset of the target branch discards, are dropped instead of
+    reopened.
 
-    With ``drop``, all are. Otherwise only reverts of other lost tasks are, and tasks that were removed after the
-    retention period, which nobody could do again.
+    With ``drop``, all lost tasks are dropped. Otherwise drop only the reverts of other lost tasks, and the tasks that
+    were removed after the retention period, which no agent could do again.
     """
     names = set(lost)
     return (
@@ -77,7 +83,10 @@ def select_tasks_to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, dro
 
 
 def find_unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> list[str]:
-    """Return the unmerged reverts of lost tasks. They would undo the work once it has been done again."""
+    """Return the unfinished tasks that are to revert one of the ``lost`` tasks, whose work a reset discards.
+
+    Such a revert must be dropped, or it would undo the task's work once that has been done again.
+    """
     names = set(lost)
     return [
         name

@@ -1,1 +1,4 @@
-"""This folder is on the ``PYTHONPATH`` of workspaces. Any Python of the user reads it, so it has only one module."""
+"""Is the folder that workspaces have on their ``PYTHONPATH``.
+
+Every Python interpreter of the user imports from this folder, so it contains only the module ``sitecustomize``.
+"""

@@ -1,4 +1,4 @@
-"""Points a Python's editable installations from the user's checkout to the workspace, as that Python starts.
+"""Redirects editable installations from the user's checkout to the workspace when a Python interpreter starts.
 
 ``PYTHONPATH`` alone only puts the workspace first: a module that a submission has deleted would still be found in the
 checkout. This file runs in the user's Python, 3.7 or later, and so imports nothing of SWOOSH.
@@ -13,9 +13,9 @@ from importlib.util import module_from_spec
 
 
 def _map_to_workspace(path: str, *, may_be_gone: bool = False) -> str:
-    """Return the workspace's counterpart of a path in the checkout.
+    """Return the path in the workspace that corresponds to ``path`` in the user's checkout.
 
-    Leave the path of an environment or an ignored folder unchanged.
+    Return ``path`` unchanged if it is in a Python environment, or in an ignored folder that the workspace lacks.
     """
     checkout, workspace = os.environ.get("SWOOSH_CHECKOUT"), os.environ.get("SWOOSH_FOLDER")
     if not checkout or not workspace or not os.path.isabs(path):
@@ -45,7 +45,10 @@ def _redirect_modules(paths: dict[str, str]) -> None:
 
 
 def _run_shadowed_sitecustomize() -> None:
-    """Run the user's own sitecustomize module, if there is one, since Python runs only the first file of this name."""
+    """Run the user's own sitecustomize module, if it exists.
+
+    Python runs only the first module of that name, so this file would otherwise hide the user's.
+    """
     here = os.path.realpath(os.path.dirname(__file__))
     spec = PathFinder.find_spec(__name__, [each for each in sys.path if os.path.realpath(each) != here])
     if spec and spec.loader:

@@ -2,10 +2,10 @@
 
 import pytest
 
-from cluster.agents.councils.policy.cycle import TRIAL_AGAIN_MS, Ingest, RunTrial, Wait
+from cluster.agents.councils.policy.cycle import SETUP_RETRY_MS, RunSetupTrial, TakeIngestionStep, WaitInCycle
 from cluster.agents.policy.scheduling import scheduler
 from swoosh import limits, submission, wal
-from swoosh.state import PHASE_MS, DeliveredWork
+from swoosh.state import DEFAULT_PHASE_DURATION_MS, DeliveredWork
 from tests.helpers.board_council import BoardCouncilStory, commit_of, story_with
 
 TO_REVERB = ["CYCLE_REVIEW_OPENED", "CYCLE_WORK_ACCEPTED"]
@@ -18,10 +18,10 @@ def finish(story, name, author="bob", reviewer="alice"):
 
 def test_a_project_without_tasks_is_prepared_and_then_rests():
     story = BoardCouncilStory()
-    assert story.decide(is_content_current=False) == Ingest()
+    assert story.decide(is_content_current=False) == TakeIngestionStep()
     steps = ["ENVIRONMENT_TRIAL_RECORDED", "COUNCIL_TOOLING_SYNCED", "ENVIRONMENT_HEALTHY", "EXECUTION_BEGUN"]
     assert story.advance() == steps
-    assert story.decide() == Wait("a task that can begin")
+    assert story.decide() == WaitInCycle("a task that can begin")
     assert scheduler.only_a_person_can_help(story.board)
 
 
@@ -54,8 +54,8 @@ def test_the_submission_record_names_commits_and_pull_requests():
     submitted = submission.derive_submission_record(record, "decision", story.solo.machine.project("atlas"))
     submission.check(submission.encode(submitted), record, "decision")
     assert submitted.delivered == (
-        submission.Delivered("api", commit_of("api"), commit_of("merge of api"), ""),
-        submission.Delivered("db", commit_of("db"), "", "https://git.example/pulls/7"),
+        submission.DeliveredTaskRecord("api", commit_of("api"), commit_of("merge of api"), ""),
+        submission.DeliveredTaskRecord("db", commit_of("db"), "", "https://git.example/pulls/7"),
     )
     assert story.advance() == ["CYCLE_ENDED"], "an open request holds no cycle"
 
@@ -83,7 +83,7 @@ HOLD_UPS = {
     "was rejected": lambda story: (story.submit("carol", "slow"), story.judge("alice", "slow", "reject")),
     "has an absent member": lambda story: story.announce("carol", lease_ms=0),
     "has a member at its limit": lambda story: story.announce("carol", available=False),
-    "runs at the deadline": lambda story: (story.claim("carol", "slow"), story.solo.tick(PHASE_MS)),
+    "runs at the deadline": lambda story: (story.claim("carol", "slow"), story.solo.tick(DEFAULT_PHASE_DURATION_MS)),
     "waits for paused agents": lambda story: story.does("op", "AGENTS_PAUSED"),
 }
 
@@ -148,26 +148,26 @@ def test_a_replacement_ends_the_cycle_and_loses_nothing():
     story.announce("bob", lease_ms=0)
     story.announce("dave")
     story.does("dave", "COUNCIL_SEAT_CLAIMED", role="build", agent="dave")
-    assert story.decide() == Wait("the election of its council")
+    assert story.decide() == WaitInCycle("the election of its council")
     story.elect()
     assert story.advance() == ["CYCLE_INTERRUPTED", "COUNCIL_TOOLING_SYNCED", "CYCLE_PLAN_LOCKED"]
     assert set(story.council.plan.tasks) == {"api", "db", "spec"}
     assert story.claimable_by("dave") == ["db"]
-    assert story.council.is_approved(story.board.tasks["api"], story.board.rules)
+    assert story.council.is_submission_approved(story.board.tasks["api"], story.board.rules)
 
 
 def test_a_failed_setup_is_tried_again_only_when_that_may_help():
     story = BoardCouncilStory()
     story.add("brief", goal=True)
     story.does("pam", "ENVIRONMENT_TRIAL_RECORDED", passed=False, output="no network")
-    assert story.decide() == Wait("a setup that works", TRIAL_AGAIN_MS / 1000)
+    assert story.decide() == WaitInCycle("a setup that works", SETUP_RETRY_MS / 1000)
     assert scheduler.only_a_person_can_help(story.board) and not story.claimable_by("alice")
-    story.solo.tick(TRIAL_AGAIN_MS)
-    assert story.decide() == RunTrial("")
+    story.solo.tick(SETUP_RETRY_MS)
+    assert story.decide() == RunSetupTrial("")
     story.advance()
     assert story.claimable_by("alice") == ["brief"]
     story.does("op", "TASK_RULES_CHANGED", setup="make deps")
-    assert story.decide() == RunTrial("make deps")
+    assert story.decide() == RunSetupTrial("make deps")
 
 
 def test_a_full_plan_takes_the_most_urgent_tasks_and_is_accepted_in_one_step():

@@ -1,6 +1,6 @@
 """Agents claim only seats that the guards let them have."""
 
-from cluster.agents.councils.policy.seats import PATIENCE_SECONDS, ClaimSeat, Seated, Standby, choose_seat
+from cluster.agents.councils.policy.seats import ABSENT_MEMBER_WAIT_SECONDS, ClaimSeat, Seated, Standby, choose_seat
 from tests.helpers.board_council import BoardCouncilStory
 
 
@@ -32,7 +32,7 @@ def test_a_seat_is_offered_once_its_members_report_has_expired():
     story.announce("bob", lease_ms=0)
     assert isinstance(choose(story, "dave"), Standby), "a member that has just left may come back"
     story.solo.tick(180_000)
-    assert take_seat(story, "dave").patience_seconds == PATIENCE_SECONDS
+    assert take_seat(story, "dave").patience_seconds == ABSENT_MEMBER_WAIT_SECONDS
     assert choose(story, "dave") == Seated("build")
     assert isinstance(choose(story, "bob", "build"), Standby)
 

@@ -10,10 +10,10 @@ from cluster.agents.policy.attempts.replies import (
     QuestionSignal,
     ReviewerApproval,
     ReviewerRejection,
+    has_verdict_wording,
     parse_agent_signal,
     parse_commit_subject,
     parse_review_verdict,
-    sounds_like_a_verdict,
 )
 
 
@@ -148,14 +148,14 @@ def test_signals(reply, signal):
     ],
 )
 def test_output_that_judges_in_words_is_told_from_that_of_a_test_suite(output, expected):
-    assert sounds_like_a_verdict(output) == expected
+    assert has_verdict_wording(output) == expected
 
 
 @pytest.mark.parametrize("piece", ["```a\n", "- \n", "~", "_", " ", "verdict ", "REJECTED\nAPPROVED\n"])
 def test_a_long_reply_is_read_in_linear_time(piece):
     """Quadratic time would take minutes to hours here, and end in the timeout of the test."""
     reply = f"{piece * (400_000 // len(piece))}x\nREJECT: no"
-    assert (parse_review_verdict(reply), parse_agent_signal(reply), sounds_like_a_verdict(reply)) == (
+    assert (parse_review_verdict(reply), parse_agent_signal(reply), has_verdict_wording(reply)) == (
         ReviewerRejection("no"),
         None,
         True,

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cluster.agents.policy.ecosystems.detection import detect_check_commands, is_content_needed
+from cluster.agents.policy.ecosystems.detection import detect_check_commands, is_content_needed_for_detection
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.ecosystems.python import POETRY
 from cluster.agents.policy.ecosystems.setups import recognize_setup_command
@@ -19,7 +19,7 @@ IN_VENV = ".venv/bin/python -m pytest"
 
 def all_found_in(files, missing=()):
     paths = {*files, *(path.split("/")[0] for path in files)}
-    contents = {name: text for name, text in files.items() if is_content_needed(name)}
+    contents = {name: text for name, text in files.items() if is_content_needed_for_detection(name)}
     return detect_check_commands(ProjectFiles(paths, contents), lambda program: program not in missing)
 
 

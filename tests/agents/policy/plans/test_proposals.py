@@ -12,10 +12,10 @@ from cluster.agents.policy.plans.proposals import (
     PROPOSAL_FILE_BYTES_MAX,
     find_proposal_errors,
     format_proposal_json,
-    read_proposal,
+    parse_agent_proposal,
 )
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.regions.board.fields import check_ids
+from swoosh.regions.board.fields import check_task_ids
 from swoosh.state import BoardTask, ProposedTask, TaskRules
 from tests.helpers.board_council import BoardCouncilStory
 from tests.helpers.secrets import A20
@@ -29,7 +29,7 @@ def task(name, **more):
 
 
 def read(*tasks, labels=()):
-    return read_proposal(json.dumps({"tasks": tasks}).encode(), BOARD, labels)
+    return parse_agent_proposal(json.dumps({"tasks": tasks}).encode(), BOARD, labels)
 
 
 def test_a_valid_proposal_is_tidied_and_gets_its_criteria_into_the_text():
@@ -44,7 +44,7 @@ def test_a_valid_proposal_is_tidied_and_gets_its_criteria_into_the_text():
 
 def test_a_task_may_be_for_a_role_that_a_member_holds():
     def read_for(role, board):
-        return read_proposal(json.dumps({"tasks": [task("parser", role=role)]}).encode(), board, ())
+        return parse_agent_proposal(json.dumps({"tasks": [task("parser", role=role)]}).encode(), board, ())
 
     board = BoardCouncilStory().board
     tasks, faults = read_for("build", board)
@@ -74,7 +74,7 @@ def test_the_example_in_the_prompt_is_valid():
     ids=lambda value: value[:20] if isinstance(value, str) else "",
 )
 def test_a_file_of_the_wrong_shape_is_explained(data, fault):
-    assert fault in read_proposal(data, BOARD).faults[0]
+    assert fault in parse_agent_proposal(data, BOARD).faults[0]
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,9 @@ def test_a_proposal_comes_back_unchanged_from_a_prompt_and_from_an_editor():
     text = "First line.\n\n- [ ] no task\n\n```\n{#code} after: x\n```"
     first = task("a", text=text, after=["lexer"], priority=1, labels=["rust"], files=["my file.py", "src/"])
     tasks, found = read(first, task("b", title="Use {braces} #1", after=["a"]), labels=[("rust",)])
-    assert read_proposal(format_proposal_json(tasks).encode(), BOARD, [("rust",)]) == (tasks, found) == (tasks, [])
+    assert (
+        parse_agent_proposal(format_proposal_json(tasks).encode(), BOARD, [("rust",)]) == (tasks, found) == (tasks, [])
+    )
     assert parse_proposal_checklist(format_proposal_checklist(tasks), BOARD) == ((tasks, []), [])
 
 
@@ -167,7 +169,7 @@ def test_the_id_of_a_goal_depends_on_its_whole_text_alone():
         != NewGoal.from_text(goal.title).id
     )
     for text in ("検索", "x" * 300, "a " * 300, "#"):
-        check_ids("id", NewGoal.from_text(text).id)
+        check_task_ids("id", NewGoal.from_text(text).id)
     assert NewGoal.from_text("a " * 300).text == ("a " * 300).strip()
 
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.agents.policy.plans.model import ItemGroup, ItemState, PlanError
-from cluster.agents.policy.plans.sync import PlanCheckout, SyncChangeKind, decide_add_only_sync, decide_plan_sync
+from cluster.agents.policy.plans.sync import SyncChangeKind, SyncedPlanCheckout, decide_add_only_sync, decide_plan_sync
 from cluster.agents.policy.plans.sync_steps import assign_order_values, build_sync_steps, find_cycle_closing_edges
 from swoosh import canonical, limits
 from swoosh.state import TASK_ORDER_SPACING
@@ -311,9 +311,9 @@ def test_tasks_that_wait_for_their_failing_tests_are_joined_with_them(desk):
     items = item("Test"), item("Code", "test"), item("Docs", "test", "code")
     desk.sync(*items)
     plan = replace(plan_of(items), groups=(ItemGroup(("test", "code"), ("test",)),))
-    sync = decide_plan_sync([plan], desk.tasks, PlanCheckout(desk.name, desk.before))
+    sync = decide_plan_sync([plan], desk.tasks, SyncedPlanCheckout(desk.name, desk.before))
     for step in sync.steps:
         desk.take(step)
     assert desk.states == {"test": "DROPPED", "code": "OPEN", "docs": "OPEN"} and not sync.remarks
     assert (desk.tasks["code"].title, desk.tasks["docs"].after) == ("Code, with its tests", ("code",))
-    assert not decide_plan_sync([plan], desk.tasks, PlanCheckout(desk.name, sync.versions)).steps
+    assert not decide_plan_sync([plan], desk.tasks, SyncedPlanCheckout(desk.name, sync.versions)).steps

@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from cluster.agents.policy.attempts import supervision
-from cluster.agents.policy.scheduling.members import TURN_MS
+from cluster.agents.policy.scheduling.members import REVIEW_TURN_TIMEOUT_MS
 from swoosh.state import Usage
 from tests.helpers.board_council import SEATS, story_with
 
@@ -63,7 +63,7 @@ def test_another_member_reviews_if_the_chosen_one_does_not(cause):
     if cause == "is unavailable":
         story.announce(chosen, available=False)
     elif cause == "passes over it":
-        story.solo.tick(TURN_MS)
+        story.solo.tick(REVIEW_TURN_TIMEOUT_MS)
     else:
         review = {"role": "review", "agent": chosen, "outcome": "failed", "started_ms": 0, "attempt": {"number": 1}}
         story.does(chosen, "TASK_ATTEMPT_RECORDED", task="api", **review)

@@ -98,7 +98,7 @@ def test_working_through_a_long_chain_computes_the_order_once(monkeypatch):
 def taken(seen, idle=1, now=NOW, has_reviewers=False, size=5):
     pool = replace(CLAUDE, size=size)
     offers = scheduler.AvailableWork(seen, PresentWorkers([pool], now), has_reviewers=has_reviewers)
-    return "".join(offers.reserve_workers_for_upcoming(offers.iter_tasks_for_pool(pool), pool, idle))
+    return "".join(offers.limit_tasks_to_keep_workers_free(offers.iter_tasks_for_pool(pool), pool, idle))
 
 
 def test_one_worker_stays_free_for_the_next_task_of_a_long_chain_but_not_for_long():
