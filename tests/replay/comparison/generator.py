@@ -1,4 +1,7 @@
-"""Generates random logs, and records what the rules make of them. It runs on the code of the released commit.
+"""Generates random logs, and records what the rules make of them.
+
+It runs on the code of the released commit. So this module and random_inputs.py must use the names that `swoosh` and
+`chaos` had in that commit, whatever they are called today.
 
 Each log favours one subject and a random choice of its transitions, because the rare states of a subject need long
 runs of similar steps. Signatures are made up, since they are verified before an entry is written.
@@ -99,7 +102,7 @@ def _suits(transition: str, task: BoardTask, tasks: Mapping[str, BoardTask]) -> 
     """Say whether a step about this task has a good chance to be accepted."""
     match transition:
         case "TASK_CLAIMED":
-            return task.state == "OPEN" and not task.list_blocking_dependencies(tasks)
+            return task.state == "OPEN" and not task.waits_for(tasks)
         case "TASK_DONE_LATE":
             return task.state == "OPEN" and task.ended_claim is not None
         case "TASK_JUDGED":
@@ -146,7 +149,7 @@ class _Recorder(Solo):
             self.names[name] = self.principals[name] = name
 
     def item(self, sent: Mapping[str, Any], signed_by: str | None = None) -> ProposalItem:
-        votes = quorum.extract_votes(sent["transition"], sent["inputs"], self.machine.cluster_id, sent["project"])
+        votes = quorum.votes_in(sent["transition"], sent["inputs"], self.machine.cluster_id, sent["project"])
         voters = tuple(sorted({vote.voter for vote in votes}))
         return ProposalItem(
             canonical.encode({**sent, "signature": SIGNATURE}), sent["signer"] not in self.names, voters
@@ -155,7 +158,7 @@ class _Recorder(Solo):
     def accepts(self, item: ProposalItem) -> bool:
         """Say whether the proposal would be accepted, without applying it."""
         place = Place(self.machine.position.index + 1, TERM, self.now_ms * 1000)
-        return isinstance(self.machine.pending.open_overlay().evaluate_item(place, item)[0], Accepted)
+        return isinstance(self.machine.pending.open().judge(place, item)[0], Accepted)
 
     def feed(self, index: int, term: int, data: bytes) -> Applied:
         applied = super().feed(index, term, data)
@@ -295,7 +298,7 @@ class _Generator:
         return rows[0], "unknown"
 
     def _propose_named(self, transition: str) -> None:
-        if row := self.solo.chart.project.find_transition(transition):
+        if row := self.solo.chart.project.resolve(transition):
             self._propose(row, "unknown")
 
     def _propose(self, row: Transition, task: str) -> None:

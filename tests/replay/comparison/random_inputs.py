@@ -23,7 +23,7 @@ DAY_MS = 86_400_000
 COMMITS = tuple(digit * 40 for digit in "123456")
 HASHES = tuple(f"sha256-{digit * 64}" for digit in "abc")
 SIGNATURE = "5" * 128
-SPARE_KEYS = tuple(principal.format_principal(key_of(f"spare-{n}").public_key().public_bytes_raw()) for n in range(60))
+SPARE_KEYS = tuple(principal.name_of(key_of(f"spare-{n}").public_key().public_bytes_raw()) for n in range(60))
 CALLERS = ("whoosh:ada", "whoosh:bo", "whoosh:c d")
 SEVERITIES = ("low", "medium", "high", "critical", "quarantine", "quarantine")
 _TEXTS = ("one", "two", "three", "long " * 70)
@@ -165,7 +165,7 @@ class RandomInputs:
 
     def _field(self, parent: str, name: str) -> Any:
         """Return a value for the field ``name`` inside the field ``parent``, or None if any value will do."""
-        row = self.solo.chart.project.find_transition(self.transition)
+        row = self.solo.chart.project.resolve(self.transition)
         on_board = row is not None and row.region == "tasks"
         value = self._board_field(parent, name) if on_board else self._other_field(parent, name)
         return self.rng.choice(_WORDS[name]) if value is None and name in _WORDS else value
@@ -340,11 +340,11 @@ class RandomInputs:
             case "COUNCIL_PROFILES_LOADED":
                 return self._election_rules()
             case "COUNCIL_QUORUM_CERT":
-                return self._votes(quorum.APPROVE_MOTION)
+                return self._votes(quorum.APPROVE)
             case "COUNCIL_MEMBER_EJECTED":
-                return self._votes(quorum.EJECT_MOTION_PREFIX + sent["role"])
+                return self._votes(quorum.EJECT + sent["role"])
             case "COUNCIL_REELECTION_CALLED":
-                return self._votes(quorum.REELECT_MOTION)
+                return self._votes(quorum.REELECT)
             case "POLICY_QUARANTINE_RELEASED":
                 return {
                     "findings": [{"rule": each.rule, "location": each.location} for each in regions.policy.findings]
@@ -402,7 +402,7 @@ class RandomInputs:
             for role, claim in council.claims.items()
             if claim.principal not in identities or not identities[claim.principal].revoked
         ]
-        members = quorum.member_set_hash(claims) if motion == quorum.APPROVE_MOTION else council.member_set_hash
+        members = quorum.member_set_hash(claims) if motion == quorum.APPROVE else council.member_set_hash
         voters = [each for each in council.electorate if self.rng.random() < 0.8]
         votes = [{"voter": voter, "vote": motion, "signature": SIGNATURE} for voter in voters]
         return {"member_set_hash": members, "votes": votes}
