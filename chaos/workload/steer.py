@@ -97,14 +97,14 @@ def _lift_holds(solo: Solo, r: ProjectRegions) -> Move | None:
         return Move("POLICY_QUARANTINE_RELEASED", {"reason": "looked at", "findings": named})
     if r.pause.phase == "PAUSED":
         return Move("CONTROL_RESUMED", {"reason": "go on"})
-    if r.tasks.rules.paused:
-        return Move("AGENTS_RESUMED", signer="op")
     if r.license.phase == "EXPIRED":
         return Move("LICENSE_RENEWED", facts=(license_fact(solo),))
     if r.boot.phase == "UNINITIALIZED":
         return Move("BOOT_CONFIGURED", {"chart_hash": solo.chart.hash})
     if r.boot.phase == "LICENSE_CHECK":
         return Move("BOOT_LICENSE_GRANTED", facts=(license_fact(solo),))
+    if r.tasks.rules.paused:
+        return Move("AGENTS_RESUMED", signer="op")
     return None
 
 
