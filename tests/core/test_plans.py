@@ -28,6 +28,13 @@ def test_a_circle_through_tasks_that_are_not_revised_is_refused():
     assert outcome.failing_guard == "revisions_fit"
 
 
+@pytest.mark.parametrize("version", [5, 6])
+def test_a_released_statechart_revises_a_task(version):
+    story = Story(released_chart(version), ("a",))
+    outcome = story.solo.propose("TASKS_REVISED", {"tasks": [{"id": "a", "title": "Another"}]}, signer="op")
+    assert isinstance(outcome, Accepted), outcome
+
+
 def test_a_task_can_wait_for_a_large_phase():
     story, names = Story(the_chart()), [f"t{number}" for number in range(limits.DEPENDENCIES_MAX)]
     for start in range(0, len(names), 200):

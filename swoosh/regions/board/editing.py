@@ -91,9 +91,11 @@ class Revision(Inputs, frozen=True):
             raise ValueError("drop: leave it out to reopen the task")
 
     @property
-    def invalidates_started_work(self) -> bool:
+    def changes_the_work(self) -> bool:
         """Return whether this revision drops the task or changes its instructions, so that an attempt that has
         already begun would be wrong or useless.
+
+        The retired ``Revision`` has a property of the same name, since ``revisions_fit`` judges both.
         """
         instructions = (self.title, self.text, self.after, self.acceptance)
         return bool(self.drop) or any(each is not UNSET for each in instructions)
@@ -130,7 +132,7 @@ def _describe_revision_problem(task: BoardTask | None, sent: Revision) -> str | 
         return f"there is no task {sent.id[:80]} on the board"
     if sent.reopen:
         return None if task.state == "DROPPED" else f"task {sent.id} is {task.state}, and was not dropped"
-    if sent.invalidates_started_work and task.state not in ("OPEN", "STUCK"):
+    if sent.changes_the_work and task.state not in ("OPEN", "STUCK"):
         return f"task {sent.id} is {task.state}; its work follows its present text, so stop or reject it first"
     return None
 
