@@ -75,7 +75,7 @@ def _removed_early(context: Context, held: KeyValue, last_ms: int) -> Iterator[s
             0 if project == CLUSTER else retention.get_retention_policy(machine.registry.cluster, regions).period_ms
         )
         if period_ms and not retention.get_last_erasure(regions):
-            expiry = observed_time.compute_retention_cutoff(observer.measure(wrong_ms, project), period_ms)
+            expiry = observed_time.compute_retention_cutoff(observer.measure(wrong_ms), period_ms)
             if expiry.before_ms > last_ms - period_ms + period_ms // 10:
                 yield f"records of {project} up to {expiry.before_ms} would leave; the state is of {last_ms}"
 

@@ -143,8 +143,8 @@ class ExpiredDataRemover:
                         await self._remove_expired(leadership, project_id)
                     if number % SWEEP_PROJECTS == 0:
                         await leadership.clock.sleep(SWEEP_SECONDS)
-                if leadership.caught_up and self._store.observed_time is not None:  # a period may be set again
-                    await self._record_observed_time(leadership, CLUSTER, CHECK_INTERVAL_MS_MAX)
+                if leadership.caught_up and leadership.time_observer and leadership.time_observer.is_overdue:
+                    await self._record_observed_time(leadership, 0)
                 self._failure = None
         finally:
             leadership.on_applied.remove(on_applied)
@@ -177,7 +177,7 @@ class ExpiredDataRemover:
             self._uncounted.pop(project_id, None)
             return
         interval_ms = min(policy.period_ms // OBSERVATIONS_PER_RETENTION_PERIOD, CHECK_INTERVAL_MS_MAX)
-        await self._record_observed_time(leadership, project_id, interval_ms)
+        await self._record_observed_time(leadership, interval_ms)
         next_check = self._next_checks.get(project_id)
         if next_check is not None and next_check.policy == policy and leadership.now_ms < next_check.at_ms:
             return
@@ -203,10 +203,10 @@ class ExpiredDataRemover:
 
     # --- time ---------------------------------------------------------------------------------------------------------
 
-    async def _record_observed_time(self, leadership: Leadership, project_id: str, interval_ms: int) -> None:
+    async def _record_observed_time(self, leadership: Leadership, interval_ms: int) -> None:
         """Write the observed time into the log, if the last recorded observation is older than ``interval_ms``."""
         observer, interval_ms = _get_time_observer(leadership), max(interval_ms, round(SWEEP_SECONDS * 1000))
-        if observer and (note := observer.prepare_observation_note(leadership.now_ms, project_id, interval_ms)):
+        if observer and (note := observer.prepare_observation_note(leadership.now_ms, interval_ms)):
             await leadership.commit_note(note)
 
     def _compute_expiry_cutoff_ms(self, leadership: Leadership, project_id: str, policy: RetentionPolicy) -> int:
@@ -216,9 +216,7 @@ class ExpiredDataRemover:
         """
         expiry = observed_time.RetentionCutoff(leadership.now_ms - policy.period_ms)
         if observer := _get_time_observer(leadership):
-            expiry = observed_time.compute_retention_cutoff(
-                observer.measure(leadership.now_ms, project_id), policy.period_ms
-            )
+            expiry = observed_time.compute_retention_cutoff(observer.measure(leadership.now_ms), policy.period_ms)
         if sum(gap.length_ms for gap in expiry.uncounted) >= REPORTED_GAP_MS_MIN:
             self._uncounted[project_id] = expiry.uncounted
         else:

@@ -13,14 +13,13 @@ from cluster.runtime.clock import Clock
 from cluster.storage.store import Store
 from swoosh import observed_time, wal
 from swoosh.entry import ObservedTimeItem
+from swoosh.hlc import ZERO_HLC
 from swoosh.machine import Applied, Machine
 from swoosh.proposal import CLUSTER
 
-_OBSERVATION_START_TRANSITIONS = frozenset({"CLUSTER_RETENTION_SET", "RETENTION_SET", "CHART_ACTIVATED"})
-"""The observation of time begins at one of these transitions, which can put the first retention period into force.
-
-The admin who signs that step vouches for all earlier time.
-"""
+_ACTIVATION = "CHART_ACTIVATED"
+UNHURRIED_SECONDS = 3_600.0
+"""Without a retention period, a leader records the time only this often. A period may be set later."""
 
 
 class TimeObserver:
@@ -34,6 +33,7 @@ class TimeObserver:
         """A moment that is not before the end of the stored observation."""
         self._measured: tuple[ObservedTimeItem, float] | None = None
         """What this node has last given to the log, and when it measured that."""
+        self._has_records = store.last_hlc != ZERO_HLC
 
     @property
     def recorded(self) -> ObservedTimeItem | None:
@@ -50,21 +50,23 @@ class TimeObserver:
         """
         stored = self._store.observed_time
         if stored is None:
-            if any(record.transition_name in _OBSERVATION_START_TRANSITIONS for record, _ in applied.records):
-                self._since = self._clock.monotonic()
+            if any(not self._has_records or record.transition_name == _ACTIVATION for record, _ in applied.records):
+                self._since, self._has_records = self._clock.monotonic(), True
         elif any(note is stored for note in applied.notes):
             is_own = self._measured is not None and self._measured[0] == stored
             self._since = self._measured[1] if self._measured and is_own else self._clock.monotonic()
 
-    def measure(self, now_ms: int, project: str) -> ObservedTimeItem:
-        """Return the observed time up to ``now_ms``.
+    @property
+    def is_overdue(self) -> bool:
+        """Whether this process has lived for so long since the last observation that one is due without a period."""
+        return self._clock.monotonic() - self._since >= UNHURRIED_SECONDS
 
-        The first observation begins at the step that gave ``project`` its retention period.
-        """
-        start = self.recorded or ObservedTimeItem(self._find_start_ms(project), ())
+    def measure(self, now_ms: int) -> ObservedTimeItem:
+        """Return the observed time up to ``now_ms``."""
+        start = self.recorded or ObservedTimeItem(self._find_start_ms(now_ms), ())
         return observed_time.extend_observed_time(start, now_ms, round((self._clock.monotonic() - self._since) * 1000))
 
-    def prepare_observation_note(self, now_ms: int, project: str, interval_ms: int) -> ObservedTimeItem | None:
+    def prepare_observation_note(self, now_ms: int, interval_ms: int) -> ObservedTimeItem | None:
         """Return a note for the log with the time observed so far.
 
         Return None if the last such note is up to date and younger than ``interval_ms``.
@@ -72,20 +74,19 @@ class TimeObserver:
         stored = self._store.observed_time
         if stored is not None and stored == self.recorded and now_ms - stored.until_ms < interval_ms:
             return None
-        note = self.measure(now_ms, project)
+        note = self.measure(now_ms)
         self._measured = (note, self._clock.monotonic())
         return note
 
-    def _find_start_ms(self, project: str) -> int:
-        start_ms = 0
-        for each in (CLUSTER, project):
-            head = self._store.head(each)
-            for seq in range(head.seq if head else 0, self._store.read_first_stored_seq(each) - 1, -1):
-                record = wal.decode_wal_record(self._store.record(each, seq) or b"")
-                if record.transition_name in _OBSERVATION_START_TRANSITIONS or record.timestamp // 1000 <= start_ms:
-                    start_ms = max(start_ms, record.timestamp // 1000)
-                    break
-        return start_ms
+    def _find_start_ms(self, now_ms: int) -> int:
+        """Return when the first observation begins: at the last upgrade of the statechart, or at the first record."""
+        store, head = self._store, self._store.head(CLUSTER)
+        for seq in range(head.seq if head else 0, 0, -1):
+            record = wal.decode_wal_record(store.record(CLUSTER, seq) or b"")
+            if record.transition_name == _ACTIVATION:
+                return record.timestamp // 1000
+        oldest = filter(None, (store.record(each, store.read_first_stored_seq(each)) for each, _ in store.projects()))
+        return min((wal.decode_wal_record(data).timestamp // 1000 for data in oldest), default=now_ms)
 
     def build_status(self) -> list[dict[str, int]]:
         """Build the field `time_gaps` of `GET /health`, which lists the spans of the log's time that no leader has

@@ -125,7 +125,7 @@ class Store:
         self.erased_at = self._read_document(layout.LAST_ERASURE_KEY, int) or 0
         """The log index of the newest erasure of a project; 0 before the first."""
         self.observed_time = self._read_document(layout.OBSERVED_TIME_KEY, ObservedTimeItem)
-        """How far leaders have lived through the log's time; None before the first retention period."""
+        """How far leaders have lived through the log's time; None before the first observation."""
         newest = next(kv.iterate(ColumnFamily.REJECTION, reverse=True), None)
         self._refusals = 0 if newest is None else layout.decode_number(newest[0]) + 1
 

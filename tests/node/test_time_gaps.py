@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster.providers import time_observer
 from cluster.providers.remover import ExpiredDataRemover
 from swoosh import log_time
 from swoosh.observed_time import GAPS_ACCEPTED_TRANSITION
@@ -15,9 +16,13 @@ PERIOD = 10.0
 class Site:
     """A cluster with a period and one record."""
 
-    def __init__(self, group):
+    def __init__(self, group, *, has_period=True):
         self.group = group
         self.write()
+        if has_period:
+            self.set_period()
+
+    def set_period(self):
         accepted(self.command("CLUSTER_RETENTION_SET", {"period_ms": int(PERIOD * 1000), "allow_short": True}))
 
     @property
@@ -135,3 +140,23 @@ def test_a_node_that_boots_on_a_low_disk_still_removes_old_records(single):
     single.group.leading().free_bytes = 0
     single.boot()
     single.group.run_until(lambda: single.has_removed, 2 * PERIOD)
+
+
+def test_a_period_that_is_set_after_a_wrong_boot_removes_nothing_early():
+    with make_group(1) as group:
+        site = Site(group, has_period=False)
+        site.boot(ahead=40 * 86_400)
+        site.set_period()
+        group.run(3.0)
+        assert not site.has_removed and site.problem
+
+
+def test_time_is_observed_without_a_period_too(monkeypatch):
+    monkeypatch.setattr(time_observer, "UNHURRIED_SECONDS", 0.5)
+    with make_group(1) as group:
+        site = Site(group, has_period=False)
+        group.run(1.2 * PERIOD)
+        site.boot()
+        site.set_period()
+        group.run_until(lambda: site.has_removed, 2.0)
+        assert site.problem is None
